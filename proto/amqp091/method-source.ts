@@ -36,7 +36,8 @@ function writerOf(kind: Exclude<FieldKind, 'bit'>, value: string): string {
     case 'short':
       return `writer.u16(${value});`;
     case 'long':
-      return `writer.u32(${value});`;
+      // A queue can have more messages than the field can count.
+      return `writer.u32(${value.endsWith('.messageCount') ? `Math.min(${value}, 0xffff_ffff)` : value});`;
     case 'longlong':
       return `writer.u64(${value});`;
     case 'shortstr':

@@ -1193,7 +1193,7 @@ function writeQueueDeclare(writer: ByteWriter, method: QueueDeclare): void {
 
 function writeQueueDeclareOk(writer: ByteWriter, method: QueueDeclareOk): void {
   writer.shortString(method.queue);
-  writer.u32(method.messageCount);
+  writer.u32(Math.min(method.messageCount, 0xffff_ffff));
   writer.u32(method.consumerCount);
 }
 
@@ -1213,7 +1213,7 @@ function writeQueuePurge(writer: ByteWriter, method: QueuePurge): void {
 }
 
 function writeQueuePurgeOk(writer: ByteWriter, method: QueuePurgeOk): void {
-  writer.u32(method.messageCount);
+  writer.u32(Math.min(method.messageCount, 0xffff_ffff));
 }
 
 function writeQueueDelete(writer: ByteWriter, method: QueueDelete): void {
@@ -1223,7 +1223,7 @@ function writeQueueDelete(writer: ByteWriter, method: QueueDelete): void {
 }
 
 function writeQueueDeleteOk(writer: ByteWriter, method: QueueDeleteOk): void {
-  writer.u32(method.messageCount);
+  writer.u32(Math.min(method.messageCount, 0xffff_ffff));
 }
 
 function writeQueueUnbind(writer: ByteWriter, method: QueueUnbind): void {
@@ -1294,7 +1294,7 @@ function writeBasicGetOk(writer: ByteWriter, method: BasicGetOk): void {
   writer.u8((method.redelivered ? 1 : 0));
   writer.shortString(method.exchange);
   writer.shortString(method.routingKey);
-  writer.u32(method.messageCount);
+  writer.u32(Math.min(method.messageCount, 0xffff_ffff));
 }
 
 function writeBasicGetEmpty(writer: ByteWriter, _method: BasicGetEmpty): void {

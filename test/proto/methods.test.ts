@@ -162,3 +162,8 @@ test('values that do not fit their field are not written', () => {
   assert.throws(() => encodeMethod({ name: 'basic.ack', deliveryTag: 2 ** 53, multiple: false }), RangeError);
   assert.throws(() => encodeMethod({ name: 'queue.purge-ok', messageCount: -1 }), RangeError);
 });
+
+test('a count of messages beyond 32 bits is sent as the highest one', () => {
+  const encoded = (messageCount: number) => encodeMethod({ name: 'queue.purge-ok', messageCount });
+  assert.deepEqual(encoded(2 ** 32), encoded(2 ** 32 - 1));
+});

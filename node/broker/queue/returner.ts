@@ -16,6 +16,8 @@ import { attemptsOf, isRejectRetried, type ReturnCause, retryDelayMs } from './r
 
 /** The latest due time that a log can store: the year 6429. */
 const DUE_MS_MAX = 2 ** 47;
+/** The counts of a message stay at this value, because entries and frames have 32 bits for them. */
+const COUNT_MAX = 0xffff_ffff;
 /** Maximum number of ready messages that `findDelayed` passes. Delayed ones behind them count as ready until reached. */
 const PASSED_COUNT_MAX = 100_000;
 
@@ -48,12 +50,15 @@ export class Returner {
       contents.lanes.requeue(item);
       return;
     }
-    if (++item.deliveryCount >= WATCHED_COUNT) {
+    item.deliveryCount = Math.min(item.deliveryCount + 1, COUNT_MAX);
+    if (item.deliveryCount >= WATCHED_COUNT) {
       this.loopDetector ??= new LoopDetector(item.deliveryCount);
       this.loopDetector.onRequeue(item.deliveryCount, by, contents.timeMs);
     }
     const isFailure = cause === 'abandoned' || cause === 'closed' || change?.isFailed === true;
-    if (isFailure && countsReturns && cluster.hasFeature('amqp_1_0')) item.failedCount++;
+    if (isFailure && countsReturns && cluster.hasFeature('amqp_1_0')) {
+      item.failedCount = Math.min(item.failedCount + 1, COUNT_MAX);
+    }
     const annotations = returns.canCopy ? (change?.annotations ?? null) : null;
     if (settings.deliveryLimit !== null && attemptsOf(item, settings) > settings.deliveryLimit) {
       contents.die(item, 'delivery_limit', annotations);

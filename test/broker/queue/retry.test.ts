@@ -468,3 +468,17 @@ test('under random returns, removals and restarts, a message is ready exactly fr
     }
   }
 });
+
+test('the counts of a message stay at the highest value that an entry can store', () => {
+  const scene = new Scene({ ...QUORUM, policy: { ...RETRY, 'delivery-limit': -1 } });
+  const got = scene.take();
+  for (const { items } of (scene.queue as LocalQueue).unsettled.all()) {
+    for (const item of items.values()) item.deliveryCount = item.failedCount = 2 ** 32 - 2;
+  }
+  scene.end(got, SettleOutcome.requeue, FAILURE);
+  scene.awaitRetry();
+  scene.nack(1, FAILURE);
+  scene.awaitRetry();
+  const { deliveryCount, failedCount } = scene.take()!;
+  assert.deepEqual([deliveryCount, failedCount], [2 ** 32 - 1, 2 ** 32 - 1]);
+});
