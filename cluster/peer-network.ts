@@ -56,7 +56,8 @@ export interface PeerListener {
 export interface FrameHandler {
   /**
    * Called for each frame of a link, between its `onLinkUp` and its `onLinkDown`. Throw a `RangeError` if the
-   * frame is malformed: this ends the link and is logged. Any other exception is a bug.
+   * frame is malformed: this ends the link and is logged. Any other exception is a bug. A fault that concerns only one
+   * queue must not end the link, which all queues share.
    *
    * @param frame at least two bytes, of which the first is the kind of this handler. The bytes never change, so the
    *   handler may keep views, and must not write to them. A view keeps up to 512 KiB of neighbouring frames in memory:

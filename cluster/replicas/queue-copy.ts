@@ -50,6 +50,7 @@ export interface CopyHost extends LeaderNode {
   propose(copy: QueueCopy, change: InSyncChange): void;
   /** Requests a call of `join` when there is a link to the leader. */
   wantJoin(copy: QueueCopy, wasRefused: boolean): void;
+  warnOfFrame(copy: QueueCopy, nodeId: string, reason: string): void;
   warn(text: string): void;
 }
 
@@ -144,7 +145,10 @@ export class QueueCopy implements LeaderOutput {
     const identity = { incarnation: host.incarnation, assignment, isUncompared };
     this.follower = new FollowerLog(this.replica, role, identity, host.fetchModeOf(this.queue), {
       send: (frame) => host.links.send(this.queue.leader, frame),
-      onRefused: () => host.wantJoin(this, true),
+      onRefused: (reason, isMalformed) => {
+        if (isMalformed) host.warnOfFrame(this, this.queue.leader, reason);
+        host.wantJoin(this, true);
+      },
       onLoss: (cut, watermark) => host.warn(lossText(this.name, cut, watermark)),
       onDispute: () => host.disputes.add(this),
       wake: () => host.scheduler.wake(this),
@@ -362,6 +366,14 @@ export class QueueCopy implements LeaderOutput {
       case ReplicationKind.bodies:
         follower?.onBodies(frame);
     }
+  }
+
+  /** Ends the feed to or from a node that has sent a malformed frame. The follower joins again after a pause. */
+  onMalformed(nodeId: string, reason: string): void {
+    if (this.leader !== null) {
+      this.host.warnOfFrame(this, nodeId, reason);
+      this.leader.onMalformed(nodeId, reason);
+    } else if (this.queue.leader === nodeId) this.follower?.onMalformed(reason);
   }
 
   onLinkDown(nodeId: string): void {

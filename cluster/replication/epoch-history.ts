@@ -6,7 +6,7 @@
  *   first   0 . . . . 5 . . . 9 . . .   (the log's last position is stored elsewhere)
  *
  * An epoch enters the history with its first operation, and is removed when all of its operations are
- * truncated (rule 1). Epochs below the oldest live position are forgotten. If two logs have the same epoch at
+ * truncated (rule 1). The oldest epochs are forgotten, see `Replica`. If two logs have the same epoch at
  * a position, they are equal up to there, because only one node leads an epoch.
  *
  * Source: rules 1 and 23; Kafka KIP-101 and KIP-279 (leader epoch cache).

@@ -351,7 +351,8 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
 
   onJoin(nodeId: string, join: JoinFrame): void {
     if (this.isStopped) return;
-    this.followers.forget(nodeId); // every join ends the former feed
+    // Every join ends the former feed. A follower that does so again and again would never be overdue, so it counts as lost.
+    if (this.followers.get(nodeId) !== undefined) this.onLinkDown(nodeId);
     this.deferredJoins.delete(nodeId);
     const reason = whyJoinIsRefused(this.replica, this.role, nodeId, join);
     if (reason === null) this.admitFollower(nodeId, join);
@@ -407,6 +408,13 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     this.output.wake(); // so that `advance` is called, which continues the transfer
     if (!this.bodies.fetch(feed, frame.ranges))
       this.followers.endFeed(nodeId, `more than ${FETCH_RANGES_MAX} ranges asked for at once`);
+  }
+
+  /** Treats a follower that has sent a malformed frame as if its link had broken, and lets it join again. */
+  onMalformed(nodeId: string, reason: string): void {
+    if (this.isStopped) return;
+    this.followers.endFeed(nodeId, reason);
+    this.onLinkDown(nodeId);
   }
 
   /** Reads live messages for the queue. A message is live until its settle is committed. Results arrive in order. */

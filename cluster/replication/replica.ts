@@ -41,6 +41,11 @@ import { Tail, TailBatch } from './tail.ts';
 export const UNKNOWN = -2;
 /** When the history has this many epochs, those before the oldest live message are removed. */
 const EPOCHS_BEFORE_TRIM = 32;
+/**
+ * Maximum number of committed epochs in the history, even if older messages are live. Every commit writes the history.
+ * A replica that has missed all these epochs fetches every message again (rule 1).
+ */
+export const COMMITTED_EPOCHS_MAX = 256;
 
 /** The current role of the replica, which receives the results of the store. */
 export interface ReplicaOwner {
@@ -190,7 +195,8 @@ export class Replica implements ReplicaLogListener {
   private trimHistory(): void {
     if (this.history.all.length < EPOCHS_BEFORE_TRIM) return;
     const live = this.log.live(this.last);
-    const first = Math.min(this.watermark + 1, live.isEmpty ? this.last : live.first(0));
+    const needed = Math.min(this.watermark + 1, live.isEmpty ? this.last : live.first(0));
+    const first = Math.max(needed, this.history.upTo(this.watermark).at(1 - COMMITTED_EPOCHS_MAX)?.first ?? 0);
     this.history.trim(first);
     this.log.trimHistory(first);
   }

@@ -161,10 +161,7 @@ export interface ReplicaLog {
   settle(first: number, last: number): void;
   /** Records the return of a message, which may also be wanted or a hole. A settled one is ignored. */
   requeue(row: ReturnRow): void;
-  /**
-   * Deletes epochs that end below `first`. They are not needed, because no older position will be requested
-   * (rule 1).
-   */
+  /** Deletes epochs that end below `first` (rule 1). */
   trimHistory(first: number): void;
   /**
    * Removes everything above `last`, including messages. `last` must not be below the watermark, except for a

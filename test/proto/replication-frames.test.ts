@@ -8,6 +8,7 @@ import { ByteWriter } from '../../proto/base/byte-writer.ts';
 import { Operation, OperationKind, readOperations, writeOperation } from '../../proto/entry/operation.ts';
 import {
   decodeFrame,
+  EPOCHS_MAX,
   encodeFrame,
   REPLICATION_VERSION,
   type ReplicationFrame,
@@ -166,4 +167,14 @@ test('a batch of operations is read as it was written, and a damaged one causes 
       }
     }
   }
+});
+
+test('a history or a reason that is too long for a frame is cut, and the frame can be read', () => {
+  const head = { queueId: 1, epoch: 2 ** 32 - 1, feedId: 2 ** 32 - 1 };
+  const starts = Array.from({ length: EPOCHS_MAX + 1 }, (_, first) => ({ epoch: first + 1, first }));
+  const lists = { history: starts, live: [], publishers: [], counts: [] };
+  const sync = { kind: ReplicationKind.sync, ...head, isLast: true, cut: -1, position: 2 ** 48 - 1, ...lists };
+  assert.deepEqual(decodeFrame(encodeFrame(sync)), { ...sync, history: starts.slice(1) });
+  const refused = { kind: ReplicationKind.refused, ...head, reason: '€'.repeat(1000) };
+  assert.deepEqual(decodeFrame(encodeFrame(refused)), { ...refused, reason: '€'.repeat(256) });
 });

@@ -165,6 +165,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
   }
 
   onText(part: BrokerPart, text: string): void {
+    if (text.includes('has sent a malformed')) this.fail(new Error(text));
     this.texts.push(`${this.nowMs.toFixed(1)} ${part.process.machine.name}: ${text}`);
     this.tally(`said: ${text.replace(/'[^']*'/g, "'...'").replace(/\d+/g, 'N')}`);
   }

@@ -26,6 +26,8 @@ export class ReplicationWorld extends MetadataWorld implements ReplicationPartEv
   /** All leaderships that a broker considers valid. */
   readonly claims = new Set<Leadership>();
   readonly clients = new Map<string, ReplicaClient>();
+  /** Replaced by tests that damage frames. */
+  onMalformed = (text: string): void => this.fail(new Error(text));
   private readonly replications = new Map<SimNode, ReplicationPart>();
   /** Includes the ids of lost disks. */
   private readonly startedIds = new Set<string>();
@@ -145,6 +147,7 @@ export class ReplicationWorld extends MetadataWorld implements ReplicationPartEv
   }
 
   onText(_part: ReplicationPart, text: string): void {
+    if (text.includes('has sent a malformed')) this.onMalformed(text);
     this.tally(text.replace(/\d+/g, 'N').replace(/'[^']*'/g, "'...'"));
   }
 
