@@ -16,7 +16,6 @@ import { isOnlySilent } from '../../cluster/metadata/state.ts';
 import type { MetadataClient, MetadataListener } from '../../cluster/metadata-client.ts';
 import { CacheBudget } from '../../proto/base/cache-budget.ts';
 import type { Clock, MessageTime } from '../../proto/base/clock.ts';
-import { invariant } from '../../proto/base/invariant.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { MessageStore } from '../../storage/messages/message-store.ts';
 import type { SegmentStore } from '../../storage/segments/segment-store.ts';
@@ -53,6 +52,7 @@ import { LocalQueue } from './queue/local-queue.ts';
 import type { EffectivePolicy, HolderId } from './queue/queue.ts';
 import { QUEUE_TYPES } from './queue/registry.ts';
 import { UnusableQueue } from './queue/unusable-queue.ts';
+import { publisherIdOf } from './serving/publisher-id.ts';
 import { BrokerSession } from './sessions/broker-session.ts';
 import { ChannelLimits } from './sessions/channel-limits.ts';
 import { Churn } from './sessions/churn.ts';
@@ -156,7 +156,6 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   readonly leaderships: Leaderships | null;
   private lastHolder = 0;
   private lastConnection = 0;
-  private lastPublisher = 0;
   readonly hasFeature = (name: FeatureName): boolean => hasFeature(this.parts.metadata.view, name);
 
   constructor(parts: BrokerParts) {
@@ -247,7 +246,6 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       meters: this.meters,
       events: this.events,
       stamp: parts.stamp ?? null,
-      nextPublisherId: () => this.nextPublisherId(),
     };
     this.internalQueues = new InternalQueues(this.session);
     this.exchangeQueues = new ExchangeQueues(this.session, this.internalQueues, queueContext.owner, parts.messageTime);
@@ -287,7 +285,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       incarnation,
       leaderships,
       alarms: this.alarms,
-      publisherIdOf: (id, life) => publisherIdOf(metadata.view.get('nodes', id)?.joinedAt ?? 0, life),
+      publisherIdOf: (id, life) => publisherIdOf(metadata.view.get('nodes', id), life),
       deadlines: this.deadlines,
       monotonicMs: () => clock.monotonicMs(),
       findQueue: (queueId) => this.leaderSideOf(queueId),
@@ -297,6 +295,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       isDown: (nodeId) => metadata.view.get('nodes', nodeId)?.isUp === false,
       isOnlySilent: (nodeId) => isOnlySilent(metadata.view, nodeId),
       hasFeature: this.hasFeature,
+      onNote: this.parts.onNote,
     });
   }
 
@@ -471,14 +470,6 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     return `${this.parts.nodeId}.${this.parts.incarnation}.${++this.lastConnection}`;
   }
 
-  /**
-   * Returns an id below `IDEMPOTENT_ID_MIN`: the low 15 bits of the incarnation and a counter.
-   */
-  private nextPublisherId(): number {
-    invariant(this.lastPublisher < 0xffff_ffff, 'a process has fewer than 2^32 publishers');
-    return (this.parts.incarnation & 0x7fff) * 0x1_0000_0000 + ++this.lastPublisher;
-  }
-
   /** Runs the due deadlines. Returns the monotonic time of the next call, or Infinity. */
   advance(monotonicMs: number): number {
     return this.deadlines.advance(monotonicMs);
@@ -494,9 +485,4 @@ function passHolders(local: LocalQueue, client: QueueClient, remote: RemotePeers
     if (served.has(id)) continue;
     for (const item of items.values()) client.holders.open(id).hold(item.epoch, item.position, item.deliveryCount);
   }
-}
-
-/** Returns the 48-bit publisher id of one incarnation of a node. `joinedAt` is a log index, so it is unique. */
-function publisherIdOf(joinedAt: number, incarnation: number): number {
-  return (joinedAt + 1) * 0x1_0000 + (incarnation & 0xffff);
 }

@@ -1,6 +1,7 @@
 /**
  * Writes the frames of `queue-frames`. Entries of one queue or holder share one call, and bodies of large
- * messages follow in parts. A message for several queues is written once.
+ * messages follow in parts. A message for several queues is written once. Texts, times and lists that clients can make
+ * too large are cut to the limits of the reader.
  */
 
 import type { ByteWriter } from '../base/byte-writer.ts';
@@ -16,8 +17,10 @@ import {
   type FrameSink,
   HELD_MAX,
   type HeldMessage,
+  LISTED_MAX,
   type Modification,
   ModificationFlag,
+  NUMBER_MAX,
   type QueueAnswerHandler,
   type QueueQuestion,
   type QueueRequestHandler,
@@ -25,6 +28,7 @@ import {
   type ReleaseCause,
   RequestType,
   type SubscribeFields,
+  TEXT_BYTES_MAX,
 } from './queue-frames.ts';
 
 /** Writes requests. */
@@ -115,19 +119,19 @@ export class QueueRequestWriter extends QueueFramePacker implements QueueRequest
         (fields.isExclusive ? 2 : 0) |
         (fields.isFlowOpen ? 4 : 0) |
         (fields.hasCredit ? 8 : 0) |
-        (fields.isComplete ? 16 : 0) |
+        (fields.isComplete && fields.held.length <= LISTED_MAX ? 16 : 0) |
         (fields.wasActive ? 32 : 0),
     );
     out.f64(fields.priority);
     out.u32(fields.prefetch);
-    out.u64(fields.ackTimeoutMs);
+    writeMs(out, fields.ackTimeoutMs);
     text(out, fields.consumerTag);
     text(out, fields.description);
     writeHeld(out, fields.held);
   }
 
   onAttach(queueId: number, holder: number, held: readonly HeldMessage[], isComplete = false): void {
-    const out = this.call(isComplete ? RequestType.attachAll : RequestType.attach);
+    const out = this.call(isComplete && held.length <= LISTED_MAX ? RequestType.attachAll : RequestType.attach);
     out.u64(queueId);
     out.u64(holder);
     writeHeld(out, held);
@@ -353,7 +357,7 @@ export class QueueAnswerWriter extends QueueFramePacker implements QueueAnswerHa
   onAckTimeout(holder: number, timeoutMs: number): void {
     const out = this.call(AnswerType.ackTimeout);
     out.u64(holder);
-    out.u64(timeoutMs);
+    writeMs(out, timeoutMs);
   }
 
   /**
@@ -383,9 +387,12 @@ export class QueueAnswerWriter extends QueueFramePacker implements QueueAnswerHa
 
 function text(out: ByteWriter, value: string): void {
   const at = out.reserve(2);
-  const bytes = out.text(value);
-  if (bytes > 0xffff) throw new RangeError(`a text of ${bytes} bytes, at most 65535 fit`);
+  const bytes = out.text(Buffer.byteLength(value) > TEXT_BYTES_MAX ? value.slice(0, TEXT_BYTES_MAX / 3) : value);
   out.bytes.writeUInt16BE(bytes, at);
+}
+
+function writeMs(out: ByteWriter, ms: number): void {
+  out.u64(Math.min(Math.ceil(ms), NUMBER_MAX));
 }
 
 function longText(out: ByteWriter, value: string): void {
@@ -406,9 +413,11 @@ function writeModification(out: ByteWriter, change: Modification): void {
   if (deliveryCount !== undefined) out.u32(deliveryCount);
 }
 
+/** The leader requeues the messages that are left out. It marks them as redelivered, because the list is not complete. */
 function writeHeld(out: ByteWriter, held: readonly HeldMessage[]): void {
-  out.u32(held.length);
-  for (const { epoch, position } of held) {
+  const listed = held.length > LISTED_MAX ? held.slice(0, LISTED_MAX) : held;
+  out.u32(listed.length);
+  for (const { epoch, position } of listed) {
     out.u32(epoch);
     out.u64(position);
   }

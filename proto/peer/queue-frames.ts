@@ -21,7 +21,7 @@
  * messages bring the other node up to date. The path for large messages has two more kinds with the same
  * formats. Each kind has its own reader, so frames of other kinds may come between the parts of a body.
  *
- * Pure. A malformed frame throws a RangeError.
+ * Pure. The reader skips a malformed call if it can find its end (see `refused-call.ts`), and otherwise throws a RangeError.
  *
  * Source: docs/internals/replication.md, the client's node; replication rules 20 to 22, 33 to 36.
  */
@@ -34,6 +34,15 @@ export const QUEUE_FRAME_VERSION = 1;
  * The maximum number of messages that one holder can hold, or that one call can settle. A channel has the same limit.
  */
 export const HELD_MAX = 2_000_000;
+/** Maximum length of a list of held messages that is sent, so that its frame stays below the limit of a link. */
+export const LISTED_MAX = 1_000_000;
+/** Maximum size of a text with a u16 length. */
+export const TEXT_BYTES_MAX = 0xffff;
+/**
+ * Maximum of ids, positions, sequences and times. Above 2^53, adding one would return the same number, and a loop
+ * would never end.
+ */
+export const NUMBER_MAX = 2 ** 48;
 /** Maximum size of one part of a body. */
 export const PART_BYTES_MAX = 256 * 1024;
 

@@ -12,10 +12,12 @@ import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
-import { QueueAnswerReader, QueueRequestReader } from '../../../proto/peer/queue-frame-reader.ts';
+import { type OnRefused, QueueAnswerReader, QueueRequestReader } from '../../../proto/peer/queue-frame-reader.ts';
 import { type QueueAnswerHandler, QueueQuestion, REPLY_QUEUE_ID } from '../../../proto/peer/queue-frames.ts';
+import type { RefusedCall } from '../../../proto/peer/refused-call.ts';
 import type { AlarmBoard } from '../alarms/alarm-board.ts';
 import type { DeadlineItem } from '../base/deadlines.ts';
+import { preconditionFailed, type Refusal } from '../base/refusal.ts';
 import { type Carrier, NO_QUEUE } from '../calls/carrier.ts';
 import { type CarrierFeatures, LinkCarrier } from '../calls/link-carrier.ts';
 import { Loopback } from '../calls/loopback.ts';
@@ -29,6 +31,8 @@ import { RepliesOut } from './replies-out.ts';
 
 /** Delay before a node that was not ready is asked again whether it leads a queue. */
 const ASK_AGAIN_MS = 50;
+/** Minimum time between two log lines about the malformed requests, or answers, of one link. */
+const NOTE_EVERY_MS = 1000;
 
 /** The services of the broker. */
 export interface RemotePeersContext extends ServedPeerContext {
@@ -41,6 +45,8 @@ export interface RemotePeersContext extends ServedPeerContext {
   isDown(nodeId: string): boolean;
   /** Returns whether the node is down, but may only be paused or cut off. */
   isOnlySilent(nodeId: string): boolean;
+  /** Writes a line to the log. */
+  onNote(text: string): void;
 }
 
 /** A node that leads queues. */
@@ -182,9 +188,13 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   }
 
   onReply(request: number, body: string, got: QueuedMessage | null): void {
+    if (this.askers.has(request)) this.answer(request, decodeReply(body, got));
+  }
+
+  private answer(request: number, reply: QueueReply): void {
     const asked = this.askers.get(request);
     this.askers.delete(request);
-    asked?.asker.onAnswer(decodeReply(body, got));
+    asked?.asker.onAnswer(reply);
   }
 
   onFlow(queueId: number, isOpen: boolean): void {
@@ -209,6 +219,17 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
 
   onSettled(queueId: number, through: number): void {
     this.queues.get(queueId)?.holders.onSettled(through);
+  }
+
+  /** Returns the queue of a malformed answer, if it is still awaited. */
+  queueOf({ request, holder }: RefusedCall): QueueClient | null {
+    return this.askers.get(request)?.queue ?? this.holders.get(holder) ?? null;
+  }
+
+  /** Ends the request or the consumer that a malformed answer was for. */
+  onRefused({ request, holder }: RefusedCall, refusal: Refusal): void {
+    this.answer(request, { type: 'refused', refusal });
+    this.holders.get(holder)?.holders.revoke(holder);
   }
 }
 
@@ -283,15 +304,32 @@ export class RemotePeers implements PeerListener {
       served.updateFlow();
     };
     const carrier = new LinkCarrier(network, turn, peer.nodeId, number, onOpen, this.features);
+    const [onRefusedRequest, onRefusedAnswer] = [this.refuser(served, 'request'), this.refuser(leader, 'answer')];
     const readers = {
-      [FrameKind.queueRequest]: new QueueRequestReader(served),
-      [FrameKind.queueAnswer]: new QueueAnswerReader(leader),
-      [FrameKind.largeQueueRequest]: new QueueRequestReader(served),
-      [FrameKind.largeQueueAnswer]: new QueueAnswerReader(leader),
+      [FrameKind.queueRequest]: new QueueRequestReader(served, onRefusedRequest),
+      [FrameKind.queueAnswer]: new QueueAnswerReader(leader, onRefusedAnswer),
+      [FrameKind.largeQueueRequest]: new QueueRequestReader(served, onRefusedRequest),
+      [FrameKind.largeQueueAnswer]: new QueueAnswerReader(leader, onRefusedAnswer),
     };
     this.links.set(number, { carrier, readers });
     served.attach(carrier);
     leader.attach(carrier);
+  }
+
+  /** Returns the function that logs a malformed call, and lets `side` end what it was about. The link stays. */
+  private refuser(side: ServedPeer | RemotePeer, what: string): OnRefused {
+    let quietUntilMs = Number.NEGATIVE_INFINITY;
+    return (call, reason) => {
+      const { context } = this;
+      const queue = side.queueOf(call);
+      const subject = queue === null ? 'a queue' : queueText(queue.definition);
+      const text = `${subject}: node '${this.peer(side.nodeId).name}' has sent a malformed ${what} (${reason})`;
+      if (context !== null && context.monotonicMs() >= quietUntilMs) {
+        quietUntilMs = context.monotonicMs() + NOTE_EVERY_MS;
+        context.onNote(`${text}, so its publish, consumer or question fails`);
+      }
+      side.onRefused(call, preconditionFailed(text));
+    };
   }
 
   onLinkDown(nodeId: string, number: number): void {

@@ -16,7 +16,12 @@ import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { NO_LEADER } from '../../../cluster/metadata/election.ts';
 import type { FeatureName } from '../../../cluster/metadata/features.ts';
 import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queue.ts';
+import { PEER_FRAME_BYTES_MAX } from '../../../cluster/peer-network.ts';
+import { PROPERTIES_BYTES_MAX } from '../../../proto/amqp091/properties.ts';
+import { entryBytes } from '../../../proto/entry/entry-codec.ts';
 import type { Message } from '../../../proto/entry/message.ts';
+import { OPERATION_BYTES_MAX } from '../../../proto/entry/operation.ts';
+import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { QueueQuestion } from '../../../proto/peer/queue-frames.ts';
 import type { Carrier, QueuePath } from '../calls/carrier.ts';
 import { REMOVE_IF_EMPTY, REMOVE_IF_UNUSED, TOUCH_DECLARED } from '../calls/questions.ts';
@@ -53,6 +58,10 @@ import type { LeaderOf, RemoteAsker, RemoteLeader } from './remote-leader.ts';
 import { RemotePublishes } from './remote-publishes.ts';
 import { countedElsewhere, downRefusal } from './remote-status.ts';
 import type { StalledQueues } from './stalled-queues.ts';
+
+/** Maximum size of a published entry. An operation leaves room for the counts of a message, and a frame for other calls. */
+const REPLICATED_BYTES_MAX = OPERATION_BYTES_MAX - 64;
+const REMOTE_BYTES_MAX = PEER_FRAME_BYTES_MAX - 128 * 1024;
 
 export class QueueClient implements LiveQueue, FlowOwner {
   readonly id: number;
@@ -223,6 +232,7 @@ export class QueueClient implements LiveQueue, FlowOwner {
 
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome {
     if (this.isDeleted) return PublishOutcome.gone;
+    if (this.isTooLarge(message)) return PublishOutcome.rejected;
     if (this.isUnavailable && sink.mayWait?.(message) !== true) {
       const isKept = sink.ignoresResults === true && this.mayArriveLate(message) && this.flow.keepForNobody(message);
       return isKept ? PublishOutcome.accepted : PublishOutcome.unavailable;
@@ -233,6 +243,13 @@ export class QueueClient implements LiveQueue, FlowOwner {
     const isAccepted = this.publishes.add(message, sink, token, isKept ? null : path);
     this.flow.onAdded(message, sink, !isAccepted, this.isFullOn(path));
     return isAccepted ? PublishOutcome.accepted : PublishOutcome.pending;
+  }
+
+  /** Unlike a body, the properties and routing keys cannot be split. They are too large only with a raised `frame_max`. */
+  private isTooLarge(message: Message): boolean {
+    if (message.headBytes <= PROPERTIES_BYTES_MAX && message.extraRoutingKeys.length === 0) return false;
+    const bytes = entryBytes(new QueuedMessage(0, 0, message, 0, false, message.bodyBytes, 0, 0), message);
+    return bytes > (this.definition.replication === null ? REMOTE_BYTES_MAX : REPLICATED_BYTES_MAX);
   }
 
   /**

@@ -7,7 +7,7 @@
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import type { QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
+import { type QueueRequestHandler, TEXT_BYTES_MAX } from '../../../proto/peer/queue-frames.ts';
 import { isTakenOver } from '../calls/taken-over.ts';
 import {
   type CancelReason,
@@ -89,7 +89,7 @@ export class RemoteHolders {
       isFlowOpen: holder.isFlowOpen && !this.isPaused,
       hasCredit: request.hasCredit === true,
       consumerTag: request.consumerTag,
-      description: JSON.stringify(request.description),
+      description: describe(request),
       held: holder.list(this.settles.of(id)),
       isComplete: this.isComplete(holder),
       wasActive: holder.wasActive && this.queue.hasFeature('silent_nodes'),
@@ -176,6 +176,13 @@ export class RemoteHolders {
     if (holder === undefined || sink === null || sink === undefined) return;
     holder.endSubscription();
     sink.onCancelled(id, reason);
+  }
+
+  /** Returns all messages of a holder, and cancels its consumer. */
+  revoke(id: HolderId): void {
+    const sink = this.holders.get(id)?.sink;
+    this.release(id);
+    sink?.onCancelled(id, 'unavailable');
   }
 
   /** Called when the leader has requeued all messages of this holder. */
@@ -296,4 +303,12 @@ export class RemoteHolders {
       },
     };
   }
+}
+
+/** Encodes the description of a consumer. If its arguments are too large, it keeps only the one that the leader applies. */
+function describe({ description }: SubscribeRequest): string {
+  const text = JSON.stringify(description);
+  if (Buffer.byteLength(text) <= TEXT_BYTES_MAX) return text;
+  const timeout = description.arguments['x-consumer-timeout'];
+  return JSON.stringify({ ...description, arguments: { 'x-consumer-timeout': timeout } });
 }

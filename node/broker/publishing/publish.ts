@@ -75,8 +75,6 @@ export class BrokerPublisher implements Publisher {
   private readonly context: PublisherContext;
   private readonly identity: Identity;
   private readonly meters: PublishMeters;
-  /** Stored in each message. Together with the sequence number, it identifies the message on this node. */
-  private readonly publisherId: number;
   /** For the firehose; 0 if the protocol has no channels. */
   private readonly channelNumber: number;
   private readonly writer: QueueWriter;
@@ -86,7 +84,6 @@ export class BrokerPublisher implements Publisher {
   constructor(
     context: PublisherContext,
     identity: Identity,
-    publisherId: number,
     channelNumber: number,
     sink: PublisherSink,
     watch: ClientWatch,
@@ -94,7 +91,6 @@ export class BrokerPublisher implements Publisher {
     this.context = context;
     this.identity = identity;
     this.meters = context.meters.ofProtocol(identity.protocol);
-    this.publisherId = publisherId;
     this.channelNumber = channelNumber;
     this.writer = new QueueWriter(context, sink, 'client');
     this.watch = watch;
@@ -144,8 +140,8 @@ export class BrokerPublisher implements Publisher {
   publish(route: Route, message: Message, token: number): PublishResult {
     invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
     if (!message.isIdempotent) {
-      message.publisherId = this.publisherId;
-      message.sequence = token;
+      message.publisherId = 0; // a message that is moved still has the publisher of its former queue
+      message.sequence = 0;
     }
     const counters = route.exchange.counters;
     counters.publishIn++;

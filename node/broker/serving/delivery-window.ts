@@ -2,7 +2,7 @@
  * Bounds the deliveries of one consumer that are on the link or wait for its socket on the other node. A pause alone
  * cannot do that, because the leader keeps sending until the pause has arrived.
  *
- *   leader            deliveries, checkpoint(bytes so far), deliveries, checkpoint ...
+ *   leader            deliveries, checkpoint(bytes so far, wrapping), deliveries, checkpoint ...
  *   consumer's node   returns the last checkpoint as soon as the consumer can take more
  *
  * Every consumer may have a small window. Beyond that, it may take as much of its node's limit as remains free, so a
@@ -10,6 +10,8 @@
  *
  * Source: Choudhury and Hahne, dynamic queue length thresholds.
  */
+
+import { NUMBER_MAX } from '../../../proto/peer/queue-frames.ts';
 
 /** Bytes of deliveries between two checkpoints. */
 const CHECKPOINT_BYTES = 256 * 1024;
@@ -25,16 +27,17 @@ export interface SharedWindow {
 export class DeliveryWindow {
   private readonly shared: SharedWindow;
   private unmarkedBytes = 0;
-  /** The last checkpoint that was sent, and the last one that was returned. */
+  /** The last checkpoint that was sent. After `NUMBER_MAX` follows 1, because 0 stands for none. */
   private sent = 0;
-  private returned = 0;
+  /** The bytes between the last checkpoint that was returned and `sent`. */
+  private unreadBytes = 0;
 
   constructor(shared: SharedWindow) {
     this.shared = shared;
   }
 
   get isOpen(): boolean {
-    const bytes = this.sent - this.returned;
+    const bytes = this.unreadBytes;
     return bytes < WINDOW_BYTES_MIN || bytes < SHARED_BYTES_MAX - this.shared.unreadBytes;
   }
 
@@ -49,14 +52,16 @@ export class DeliveryWindow {
     const bytes = isSent ? this.unmarkedBytes : 0;
     this.unmarkedBytes = 0;
     this.shared.unreadBytes += bytes;
-    this.sent += bytes;
+    this.unreadBytes += bytes;
+    this.sent += this.sent + bytes > NUMBER_MAX ? bytes - NUMBER_MAX : bytes;
     return this.sent;
   }
 
   /** Frees the bytes up to a checkpoint; without an argument, all of them. */
   release(checkpoint = this.sent): void {
-    const bytes = Math.max(0, Math.min(checkpoint, this.sent) - this.returned);
-    this.returned += bytes;
+    const laterBytes = (this.sent - checkpoint + NUMBER_MAX) % NUMBER_MAX;
+    const bytes = Math.max(0, this.unreadBytes - laterBytes);
+    this.unreadBytes -= bytes;
     this.shared.unreadBytes -= bytes;
   }
 }

@@ -22,7 +22,9 @@ import {
   REPLY_QUEUE_ID,
   type SubscribeFields,
 } from '../../../proto/peer/queue-frames.ts';
+import type { RefusedCall } from '../../../proto/peer/refused-call.ts';
 import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
+import type { Refusal } from '../base/refusal.ts';
 import type { Carrier } from '../calls/carrier.ts';
 import { Loopback } from '../calls/loopback.ts';
 import { encodeReply, TOUCH_DECLARED } from '../calls/questions.ts';
@@ -78,6 +80,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   private readonly settles = new Map<number, SettleAnswers>();
   private isKeeping: boolean;
   private lastReply = 0;
+  private knownPublisherId = 0;
   private asker = new LinkAsker(this);
   private readonly currentCarrier = (): Carrier | null => this.carrier;
 
@@ -91,6 +94,11 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
 
   get holderCount(): number {
     return this.holders.size;
+  }
+
+  private get publisherId(): number {
+    this.knownPublisherId ||= this.context()!.publisherIdOf(this.nodeId, this.incarnation);
+    return this.knownPublisherId;
   }
 
   get readsCheckpoints(): boolean {
@@ -202,13 +210,8 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
       this.carrier?.pathOf(queueId).outcomes.onPublished(queueId, outcome, sequence, 1);
       return;
     }
-    let publisher = this.publishers.get(queueId);
-    if (publisher === undefined) {
-      publisher = new ServedPublisher(this.currentCarrier, queue, sequence - 1, !isRepeated);
-      this.publishers.set(queueId, publisher);
-      if (isRepeated)
-        this.leading(queueId)?.onRepeating(this.nodeId, this.context()!.publisherIdOf(this.nodeId, this.incarnation));
-    } else if (sequence <= publisher.lastSequence) {
+    const publisher = this.publishers.get(queueId) ?? this.addPublisher(queue, sequence, isRepeated);
+    if (sequence <= publisher.lastSequence) {
       if (!publisher.pending.has(sequence)) publisher.answerAgain(sequence);
       return;
     }
@@ -223,16 +226,22 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     publisher.publish(queue, message, sequence);
   }
 
+  private addPublisher(queue: LiveQueue, firstSequence: number, isRepeated: boolean): ServedPublisher {
+    const publisher = new ServedPublisher(this.currentCarrier, queue, firstSequence - 1, !isRepeated);
+    this.publishers.set(queue.id, publisher);
+    if (isRepeated) this.leading(queue.id)?.onRepeating(this.nodeId, this.publisherId);
+    return publisher;
+  }
+
   /**
    * Returns whether a replicated log already has the publish (rule 20). For a new publish to such a log, also sets the
    * message's publisher id and sequence.
    */
   private isInLog(queueId: number, sequence: number, isRepeated: boolean, message: Message): boolean {
     if (message.isIdempotent) return false; // the queue detects repetitions by the message's own publisher id
-    const context = this.context();
-    const leadership = context?.leaderships.find(queueId) ?? null;
-    if (context === null || leadership === null) return false;
-    const publisherId = context.publisherIdOf(this.nodeId, this.incarnation);
+    const leadership = this.context()?.leaderships.find(queueId) ?? null;
+    if (leadership === null) return false;
+    const { publisherId } = this;
     if (isRepeated && leadership.hasTaken(publisherId, sequence)) return true;
     message.publisherId = publisherId;
     message.sequence = sequence;
@@ -458,6 +467,31 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     if (context === null) this.reply(queueId, request, { type: 'moved' });
     else if (queueId === 0) this.reply(queueId, request, { type: 'leading' });
     else context.leaderships.ask(this, request, queueId, epoch);
+  }
+
+  /** Returns the queue of a malformed request, if this node knows it. */
+  queueOf({ queueId, holder }: RefusedCall): LiveQueue | null {
+    return this.holders.get(holder)?.queue ?? this.context()?.findQueue(queueId) ?? null;
+  }
+
+  /** Ends what a malformed request was about. Its publishes get a nack, and its holder gives up all messages. */
+  onRefused({ queueId, request, holder: holderId, sequence, count }: RefusedCall, refusal: Refusal): void {
+    for (let i = 0; i < count; i++) this.rejectPublish(queueId, sequence + i);
+    const holder = this.holders.get(holderId);
+    if (holder !== undefined) this.drop(holder);
+    if (request !== 0) this.reply(queueId, request, { type: 'refused', refusal });
+    else holder?.onCancelled(holder.localId, 'unavailable');
+  }
+
+  private rejectPublish(queueId: number, sequence: number): void {
+    const queue = this.find(queueId);
+    if (typeof queue === 'string') {
+      this.carrier?.pathOf(queueId).outcomes.onPublished(queueId, PublishOutcome.rejected, sequence, 1);
+      return;
+    }
+    const publisher = this.publishers.get(queueId) ?? this.addPublisher(queue, sequence, true);
+    if (publisher.pending.has(sequence)) return; // the queue has an earlier attempt, and will answer it
+    publisher.onPublished(queue, sequence, PublishOutcome.rejected);
   }
 
   private find(queueId: number): LiveQueue | 'gone' | 'moved' {

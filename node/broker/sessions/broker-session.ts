@@ -160,14 +160,7 @@ export class BrokerSession implements Session {
   }
 
   createPublisher(sink: PublisherSink, channelNumber: number): Publisher {
-    return new BrokerPublisher(
-      this.context,
-      this.identity,
-      this.context.nextPublisherId(),
-      channelNumber,
-      sink,
-      this.watch,
-    );
+    return new BrokerPublisher(this.context, this.identity, channelNumber, sink, this.watch);
   }
 
   get caches(): CacheBudget {

@@ -41,7 +41,6 @@ export interface SessionContext extends PublisherContext {
   readonly stamp: MessageStamp | null;
   readonly caches: CacheBudget;
   readonly random: (bytes: number) => Buffer;
-  nextPublisherId(): number;
 }
 
 /**

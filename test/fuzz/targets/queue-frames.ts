@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
 import { QueueRequestReader } from '../../../proto/peer/queue-frame-reader.ts';
 import { QueueRequestWriter } from '../../../proto/peer/queue-frame-writer.ts';
-import { type FrameSink, RequestType } from '../../../proto/peer/queue-frames.ts';
+import { type FrameSink, type QueueRequestHandler, RequestType } from '../../../proto/peer/queue-frames.ts';
 import { message } from '../../broker/support/messages.ts';
 import { isTaken, REFUSED, type Target } from '../core/target.ts';
 
@@ -36,7 +36,7 @@ function check(input: Buffer): number {
   const onRequest = (): void => {
     count++;
   };
-  const reader = new QueueRequestReader({
+  const handler: QueueRequestHandler = {
     onPublish: (_queueId, _sequence, _isRepeated, content) => {
       assert.equal(content.body().length, content.bodyBytes);
       onRequest();
@@ -53,7 +53,8 @@ function check(input: Buffer): number {
     onQuestion: onRequest,
     onAsk: onRequest,
     onLead: onRequest,
-  });
+  };
+  const reader = new QueueRequestReader(handler, (call) => assert.ok(call.count >= 0 && call.count <= input.length));
   const isRefusal = (error: unknown): boolean =>
     error instanceof RangeError && !(error.cause instanceof assert.AssertionError);
   return isTaken(() => reader.read(input), isRefusal) ? count : REFUSED;
@@ -61,7 +62,7 @@ function check(input: Buffer): number {
 
 export const queueRequests: Target = {
   name: 'queue-requests',
-  claim: 'a frame of queue requests gives complete messages or is refused',
+  claim: 'a frame of queue requests gives complete messages, skips calls, or is refused',
   casesInTests: 10_000,
   generate: null,
   corpus: sampleFrames(),

@@ -5,22 +5,27 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { PEER_FRAME_BYTES_MAX } from '../../../cluster/peer-network.ts';
 import { INLINE_BODY_BYTES_MAX } from '../../../proto/entry/entry-codec.ts';
 import { IDEMPOTENT_ID_MIN, type Message } from '../../../proto/entry/message.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import { QueueAnswerReader, QueueRequestReader } from '../../../proto/peer/queue-frame-reader.ts';
+import { type OnRefused, QueueAnswerReader, QueueRequestReader } from '../../../proto/peer/queue-frame-reader.ts';
 import { QueueAnswerWriter, QueueRequestWriter } from '../../../proto/peer/queue-frame-writer.ts';
 import {
   type BodyFrames,
   type FrameSink,
   HELD_MAX,
+  LISTED_MAX,
+  NUMBER_MAX,
   PART_BYTES_MAX,
   QUEUE_FRAME_VERSION,
   type QueueAnswerHandler,
   QueueQuestion,
   type QueueRequestHandler,
   RequestType,
+  type SubscribeFields,
 } from '../../../proto/peer/queue-frames.ts';
+import type { RefusedCall } from '../../../proto/peer/refused-call.ts';
 import { message } from '../../broker/support/messages.ts';
 
 const KIND = 77;
@@ -57,6 +62,11 @@ function recorder<T extends object>(calls: Call[]): T {
       },
   });
 }
+
+/** Turns a skipped call into an error. */
+const raise: OnRefused = (_call, reason) => {
+  throw new RangeError(reason);
+};
 
 function isMessage(value: unknown): value is Message {
   return typeof value === 'object' && value !== null && 'address' in value;
@@ -184,7 +194,7 @@ test('every request is read as it was written, with consecutive publishes to one
       }
       writer.flush();
       const calls: Call[] = [];
-      const reader = new QueueRequestReader(recorder<QueueRequestHandler>(calls));
+      const reader = new QueueRequestReader(recorder<QueueRequestHandler>(calls), raise);
       for (const frame of frames.all) reader.read(frame);
       assert.deepEqual(calls, expected);
     }),
@@ -214,7 +224,7 @@ test('consecutive settles share one record', () => {
   writer.onSettle(2, 32, 7, 5, 115, 1, 1);
   writer.flush();
   const calls: Call[] = [];
-  const reader = new QueueRequestReader(recorder<QueueRequestHandler>(calls));
+  const reader = new QueueRequestReader(recorder<QueueRequestHandler>(calls), raise);
   for (const frame of frames.all) reader.read(frame);
   assert.deepEqual(calls, [
     ['onSettle', 1, 10, 3, 4, 100, 0, 7],
@@ -271,7 +281,7 @@ test('every answer is read as it was written, and consecutive confirms and settl
   writer.onAckTimeout(4, 1800);
   writer.flush();
   const calls: Call[] = [];
-  const reader = new QueueAnswerReader(recorder<QueueAnswerHandler>(calls));
+  const reader = new QueueAnswerReader(recorder<QueueAnswerHandler>(calls), raise);
   for (const frame of frames.all) reader.read(frame);
   const place = (epoch: number, position: number, isRedelivered = false, deliveryCount = 0) => ({
     epoch,
@@ -297,7 +307,7 @@ test('every answer is read as it was written, and consecutive confirms and settl
 });
 
 test('a frame with another version is refused with its number, and so is a body that another record interrupts', () => {
-  const reader = new QueueRequestReader(recorder<QueueRequestHandler>([]));
+  const reader = new QueueRequestReader(recorder<QueueRequestHandler>([]), raise);
   assert.throws(
     () => reader.read(Buffer.from([KIND, 2])),
     new RangeError('queue frame version 2, this release reads 1'),
@@ -318,7 +328,10 @@ test('a frame with another version is refused with its number, and so is a body 
 test('a number that is too large to increment is refused', () => {
   const published = '03' + '0000000000000017' + '01' + '00ff000000000008' + '00000801';
   const frame = Buffer.from(`4d0${QUEUE_FRAME_VERSION}${published}`, 'hex');
-  assert.throws(() => new QueueAnswerReader(recorder<QueueAnswerHandler>([])).read(frame), /^RangeError: the number/);
+  assert.throws(
+    () => new QueueAnswerReader(recorder<QueueAnswerHandler>([]), raise).read(frame),
+    /^RangeError: the number/,
+  );
 });
 
 test('arbitrary bytes cause calls or a RangeError, and never use more memory than their length', () => {
@@ -341,8 +354,8 @@ test('arbitrary bytes cause calls or a RangeError, and never use more memory tha
   fc.assert(
     fc.property(fc.oneof(mutated, random), (bytes) => {
       for (const read of [
-        (frame: Buffer) => new QueueRequestReader(recorder<QueueRequestHandler>([])).read(frame),
-        (frame: Buffer) => new QueueAnswerReader(recorder<QueueAnswerHandler>([])).read(frame),
+        (frame: Buffer) => new QueueRequestReader(recorder<QueueRequestHandler>([]), raise).read(frame),
+        (frame: Buffer) => new QueueAnswerReader(recorder<QueueAnswerHandler>([]), raise).read(frame),
       ]) {
         try {
           read(Buffer.from(bytes));
@@ -364,7 +377,7 @@ test('ten thousand answers of one turn are read as they were written, across the
   });
   writer.flush();
   const calls: Call[] = [];
-  const reader = new QueueAnswerReader(recorder<QueueAnswerHandler>(calls));
+  const reader = new QueueAnswerReader(recorder<QueueAnswerHandler>(calls), raise);
   for (const frame of frames.all) reader.read(frame);
   assert.deepEqual(
     calls,
@@ -396,7 +409,7 @@ test('queues share a message until its redelivered flag or its idempotent identi
     read.push([isRedelivered, got.publisherId, got.sequence]);
     objects.add(got);
   };
-  new QueueRequestReader({ onPublish } as QueueRequestHandler).read(frames.all[0]!);
+  new QueueRequestReader({ onPublish } as QueueRequestHandler, raise).read(frames.all[0]!);
   assert.deepEqual([read, objects.size], [publishes, 5]);
 });
 
@@ -410,7 +423,7 @@ test('a copy is refused before the first publish, and after a large message was 
   }
   writer.flush();
   const copy = Buffer.from([KIND, QUEUE_FRAME_VERSION, RequestType.copy, ...Buffer.alloc(17)]);
-  const reader = new QueueRequestReader(recorder<QueueRequestHandler>([]));
+  const reader = new QueueRequestReader(recorder<QueueRequestHandler>([]), raise);
   assert.throws(() => reader.read(copy), /a copy of no message/);
   for (const frame of frames.all) reader.read(frame);
   assert.throws(() => reader.read(copy), /a copy of no message/);
@@ -425,7 +438,7 @@ test('alternating answers of queues share one record per queue, and no other ans
   writer.onPublished(1, 1, 4, 1);
   writer.flush();
   const calls: Call[] = [];
-  const reader = new QueueAnswerReader(recorder<QueueAnswerHandler>(calls));
+  const reader = new QueueAnswerReader(recorder<QueueAnswerHandler>(calls), raise);
   for (const frame of frames.all) reader.read(frame);
   const runs = queueIds.map((queueId) => ['onPublished', queueId, 1, 1, 3]);
   assert.deepEqual(calls, [...runs, ['onFlow', 1, false], ['onPublished', 1, 1, 4, 1]]);
@@ -452,7 +465,116 @@ test('a modification carries its delivery time, within the limits of a frame, an
     writer.flush();
     const changes: unknown[] = [];
     const onSettle: QueueRequestHandler['onSettle'] = (...fields) => changes.push(fields[7]);
-    new QueueRequestReader({ onSettle } as QueueRequestHandler).read(frames.all[0]!);
+    new QueueRequestReader({ onSettle } as QueueRequestHandler, raise).read(frames.all[0]!);
     assert.deepEqual(changes, [read]);
   }
+});
+
+const SUBSCRIPTION: SubscribeFields = {
+  ...{
+    request: 1,
+    queueId: 2,
+    holder: 3,
+    priority: 0,
+    prefetch: 0,
+    ackTimeoutMs: 0,
+    consumerTag: 't',
+    description: '{}',
+  },
+  ...{ isAutoAck: false, isExclusive: false, isFlowOpen: true, hasCredit: false, isComplete: true, wasActive: false },
+  held: [{ epoch: 1, position: 2 }],
+};
+
+/** Reads the frames with a handler that accepts only `onFlow`. Returns the refused calls and the queues of the others. */
+function refusedIn(Reader: typeof QueueRequestReader | typeof QueueAnswerReader, frames: Frames): unknown[] {
+  const events: unknown[] = [];
+  const refuse = (): never => {
+    throw new RangeError('refused');
+  };
+  const onFlow = (queueId: number) => events.push(queueId);
+  const handler = new Proxy({} as never, { get: (_target, name) => (name === 'onFlow' ? onFlow : refuse) });
+  const named = (call: RefusedCall) => Object.fromEntries(Object.entries(call).filter(([, value]) => value !== 0));
+  const reader = new Reader(handler, (call) => events.push(named(call)));
+  for (const frame of frames.all) reader.read(frame);
+  return events;
+}
+
+test('a refused request is skipped and named, and the next one is read', () => {
+  const [small, large] = [message('', 'q'), message('', 'q', { body: 'x'.repeat(2 * PART_BYTES_MAX) })];
+  const change = { isFailed: true, annotations: Buffer.of(1), deliveryTimeMs: 9, deliveryCount: 2 };
+  const [request, queueId, holder] = [1, 2, 3];
+  const publish = (writer: QueueRequestWriter, first: number, ...messages: readonly Message[]): void => {
+    for (const [i, one] of messages.entries()) writer.onPublish(queueId, first + i, false, one, false);
+  };
+  const published = (sequence: number, count: number) => ({ queueId, sequence, count });
+  const cases: readonly (readonly [(writer: QueueRequestWriter) => void, ...object[]])[] = [
+    [(writer) => publish(writer, 5, large), published(5, 1)],
+    [(writer) => publish(writer, 5, small, large), published(5, 2)],
+    [(writer) => publish(writer, 5, small, small), published(5, 1), published(6, 1)], // the second is a copy
+    [(writer) => publish(writer, NUMBER_MAX + 1, large), published(NUMBER_MAX + 1, 1)],
+    [(writer) => writer.onSubscribe(SUBSCRIPTION), { request, queueId, holder }],
+    [(writer) => writer.onAttach(queueId, holder, SUBSCRIPTION.held), { queueId, holder }],
+    [(writer) => writer.onAttach(queueId, holder, [], true), { queueId, holder }],
+    [(writer) => writer.onCancel(request, queueId, holder), { request, queueId, holder }],
+    [(writer) => writer.onFlow(NUMBER_MAX + 1, holder, true), { queueId: NUMBER_MAX + 1, holder }],
+    [(writer) => writer.onCredit(holder, 9, null), { holder }],
+    [(writer) => writer.onCredit(holder, 9, { token: 1, isDrain: true }), { holder }],
+    [(writer) => writer.onCheckpoint(holder, NUMBER_MAX + 1), { holder }],
+    [(writer) => writer.onGet(request, queueId, holder, true), { request, queueId, holder }],
+    [(writer) => writer.onSettle(queueId, 9, holder, 9, 9, 0, 9), { queueId, holder }],
+    [(writer) => writer.onSettle(queueId, 9, holder, 9, 9, 1, 1, change), { queueId, holder }],
+    [(writer) => writer.onRelease(queueId, holder), { queueId, holder }],
+    [(writer) => writer.onRelease(queueId, holder, 'closed'), { queueId, holder }],
+    [(writer) => writer.onQuestion(request, queueId, QueueQuestion.counts, 0), { request, queueId }],
+    [(writer) => writer.onAsk(request, queueId, holder, '{}'), { request, queueId }],
+    [(writer) => writer.onLead(request, queueId, 9), { request, queueId }],
+  ];
+  for (const [write, ...expected] of cases) {
+    const frames = new Frames();
+    const writer = new QueueRequestWriter(KIND, frames, () => true);
+    write(writer);
+    writer.onFlow(77, 1, true);
+    writer.flush();
+    assert.deepEqual(refusedIn(QueueRequestReader, frames), [...expected, 77], String(write));
+  }
+});
+
+test('a refused answer is skipped and named, and the next one is read', () => {
+  const large = message('', 'q', { body: 'x'.repeat(2 * PART_BYTES_MAX) });
+  const [request, holder] = [1, 3];
+  const cases: readonly (readonly [(writer: QueueAnswerWriter) => void, object])[] = [
+    [(writer) => writer.onDelivery(holder, itemOf(large, 1, 2), large), { holder }],
+    [(writer) => writer.onReply(request, '{}', itemOf(large, 1, 2)), { request }],
+    [(writer) => writer.onReply(request, '{}', null), { request }],
+    [(writer) => writer.onCancelled(holder, 'failover'), { holder }],
+    [(writer) => writer.onCreditAnswer(holder, 9, 9), { holder }],
+    [(writer) => writer.onCheckpoint(holder, NUMBER_MAX + 1), { holder }],
+    [(writer) => writer.onAckTimeout(holder, 9), { holder }],
+  ];
+  for (const [write, expected] of cases) {
+    const frames = new Frames();
+    const writer = new QueueAnswerWriter(KIND, frames);
+    write(writer);
+    writer.onFlow(77, true);
+    writer.flush();
+    assert.deepEqual(refusedIn(QueueAnswerReader, frames), [expected, 77], String(write));
+  }
+});
+
+test('a subscription is cut to the limits of the reader and of a link, and its list then counts as incomplete', () => {
+  const frames = new Frames();
+  const writer = new QueueRequestWriter(KIND, frames);
+  const held = new Array(HELD_MAX + 1).fill({ epoch: 1, position: 2 });
+  writer.onSubscribe({ ...SUBSCRIPTION, held, ackTimeoutMs: 2 ** 60, consumerTag: '€'.repeat(30_000) });
+  writer.onAttach(1, 2, held, true);
+  writer.flush();
+  assert.ok(frames.all.every((frame) => frame.length <= PEER_FRAME_BYTES_MAX));
+  const read: unknown[] = [];
+  const handler: Partial<QueueRequestHandler> = {
+    onSubscribe: (got) => read.push(got.held.length, got.isComplete, got.ackTimeoutMs, got.consumerTag.length),
+    onAttach: (_queueId, _holder, listed, isComplete) => read.push(listed.length, isComplete),
+  };
+  const reader = new QueueRequestReader(handler as QueueRequestHandler, raise);
+  for (const frame of frames.all) reader.read(frame);
+  assert.deepEqual(read, [LISTED_MAX, false, NUMBER_MAX, 21_845, LISTED_MAX, false]);
 });
