@@ -7,7 +7,12 @@
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import { CLAIMS_MAX, type HeldMessage, type QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
+import {
+  CLAIMS_MAX,
+  type HeldMessage,
+  type QueueRequestHandler,
+  TEXT_BYTES_MAX,
+} from '../../../proto/peer/queue-frames.ts';
 import { isTakenOver } from '../calls/taken-over.ts';
 import {
   type CancelReason,
@@ -92,7 +97,7 @@ export class RemoteHolders {
       isFlowOpen: holder.isFlowOpen && !this.isPaused,
       hasCredit: request.hasCredit === true,
       consumerTag: request.consumerTag,
-      description: JSON.stringify(request.description),
+      description: describe(request),
       held: this.list(id),
       isComplete: this.isComplete(holder),
       wasActive: holder.wasActive && this.queue.hasFeature('silent_nodes'),
@@ -187,6 +192,13 @@ export class RemoteHolders {
     if (holder === undefined || sink === null || sink === undefined) return;
     holder.endSubscription();
     sink.onCancelled(id, reason);
+  }
+
+  /** Returns all messages of a holder, and cancels its consumer. */
+  revoke(id: HolderId): void {
+    const sink = this.holders.get(id)?.sink;
+    this.release(id);
+    sink?.onCancelled(id, 'unavailable');
   }
 
   /** Called when the leader has requeued all messages of this holder. */
@@ -316,4 +328,12 @@ export class RemoteHolders {
       },
     };
   }
+}
+
+/** Encodes the description of a consumer. If its arguments are too large, it keeps only the one that the leader applies. */
+function describe({ description }: SubscribeRequest): string {
+  const text = JSON.stringify(description);
+  if (Buffer.byteLength(text) <= TEXT_BYTES_MAX) return text;
+  const timeout = description.arguments['x-consumer-timeout'];
+  return JSON.stringify({ ...description, arguments: { 'x-consumer-timeout': timeout } });
 }
