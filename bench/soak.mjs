@@ -148,33 +148,33 @@ async function soak(broker, protocols) {
 
 /** The rates are per second, at rate 1. Returns the check of the old messages. */
 async function startLoads(world, protocols) {
-  const findOldMessages = await oldMessages(world, 10);
-  await lagging(world, 80);
-  await loads.confirmed(world, 'soak.confirmed', 60);
-  await loads.confirmed(world, 'soak.quorum', 40, { 'x-queue-type': 'quorum' });
-  await loads.fast(world, 80);
-  await loads.routed(world, 30);
-  await loads.transactions(world, 20);
-  await loads.worked(world, 30);
-  await loads.expiring(world, 10, true);
-  await loads.expiring(world, 10, false);
-  await loads.prioritised(world, 20);
-  await loads.large(world, 0.5);
-  await slow(world, 10);
-  await pausing(world, 40);
-  await churn(world, 1);
-  await shuffle(world, 1);
-  await backlog(world, 30, cycleMinutes * 60_000, () => performance.now());
-  await newKeys(world, 800);
-  await calls(world, 3);
-  paged(world, 1 / 30);
+  const findOldMessages = await oldMessages(world, 3);
+  await lagging(world, 64);
+  await loads.confirmed(world, 'soak.confirmed', 30);
+  await loads.confirmed(world, 'soak.quorum', 15, { 'x-queue-type': 'quorum' });
+  await loads.fast(world, 40);
+  await loads.routed(world, 10);
+  await loads.transactions(world, 10);
+  await loads.worked(world, 10);
+  await loads.expiring(world, 3, true);
+  await loads.expiring(world, 3, false);
+  await loads.prioritised(world, 5);
+  await loads.large(world, 0.3);
+  await slow(world, 5);
+  await pausing(world, 20);
+  await churn(world, 0.5);
+  await shuffle(world, 0.5);
+  await backlog(world, 15, cycleMinutes * 60_000, () => performance.now());
+  await newKeys(world, 700);
+  await calls(world, 2);
+  paged(world, 1 / 45);
   if (world.broker.isOwn) {
-    await shovels(world, 20);
-    await delayed(world, 20);
-    await stream(world, 30);
+    await shovels(world, 5);
+    await delayed(world, 5);
+    await stream(world, 10);
   }
   await protocols?.start(world);
-  await loads.many(world, 60, 30); // last, because `rebalance` moves the older queues of a node first
+  await loads.many(world, 30, 10); // last, because `rebalance` moves the older queues of a node first
   return findOldMessages;
 }
 

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { root } from '../support/broker-node.mjs';
 
 /** The first index of the metadata log. The publisher ids of the nodes that join are derived from it. */
-const raftIndex = 2 ** 32 - 2000;
+const raftIndex = 2 ** 32 - 1500;
 /** Returns the code for a value just below 2^31 or 2^32, depending on a number. */
 const belowEdge = (choice, distance) => `(2**(31+(${choice})%2)-${distance})`;
 const byChance = 'Math.round(Math.random())';
@@ -43,7 +43,7 @@ export const edges = () => [
   { file: 'node/broker/peers/remote-peers.ts', from: 'this.lastRequest=0;', to: 'this.lastRequest=2**32-500;' },
   { file: 'node/broker/proxy/remote-settles.ts', from: 'this.runs=new RingQueue;this.lastNumber=', to: '$&2**32-200+' },
   { file: 'node/broker/serving/delivery-window.ts', from: 'this.unmarkedBytes=0;this.sent=', to: '$&2**48-2**20+' },
-  { file: 'node/broker/stream/stream-content.ts', from: 'bytes:head?.endBytes??', to: '$&2**48-2**21+' },
+  { file: 'node/broker/stream/stream-content.ts', from: 'bytes:head?.endBytes??', to: '$&2**48-2**20+' },
   { file: 'node/broker/broker.ts', from: 'this.lastHolder=0;', to: 'this.lastHolder=2**32-200;' },
   { file: 'node/broker/broker.ts', from: 'this.lastConnection=0;', to: 'this.lastConnection=2**32-100;' },
   {
@@ -80,7 +80,7 @@ export const edges = () => [
 /** Limits that would be reached too late. What grows until then would look like a leak. */
 export const limits = [
   { file: 'storage/database/renewal.ts', from: 'var RENEWAL_BYTES_MIN=', to: '$&1/1024*' },
-  { file: 'proto/entry/recent-keys.ts', from: 'var KEYS_MAX=1e5;', to: 'var KEYS_MAX=500;' },
+  { file: 'proto/entry/recent-keys.ts', from: 'var KEYS_MAX=1e5;', to: 'var KEYS_MAX=300;' },
 ];
 
 /**

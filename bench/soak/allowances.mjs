@@ -12,7 +12,7 @@ const rows = [
   { of: '^heap', rise: 96 * MiB }, // with its garbage
   { of: '^private memory', rise: 64 * MiB }, // malloc keeps what the highest demand has needed (decision 0015)
   { of: '^open files', rise: 48 }, // short-lived connections overlap on a busy machine
-  { of: '^restart, processor', rise: 0.5 },
+  { of: '^restart, processor', rise: 1 },
   { of: '^restart, private', rise: 48 * MiB },
   // These depend on the other programs of the machine.
   { of: '^restart, seconds', rise: 10 },

@@ -84,7 +84,7 @@ export class OwnCluster {
     return this.#cluster.control(index, ...words);
   }
 
-  /** Returns the memory of objects and buffers, at its lowest moment of the last ten seconds. */
+  /** Returns the memory of objects and buffers, without garbage. */
   inUseBytes(node) {
     return this.#read(node, 'in-use');
   }

@@ -1,16 +1,19 @@
 // Loaded into the nodes of a soak test (`--import`). SOAK has `{ folder, pid, clockEdgesMs }` as JSON.
 //
 // - It sets the monotonic clock to two minutes before the node's edge, if there is one.
-// - It writes to `folder` how much memory V8 reports as used by objects and buffers, at the lowest moment of the last ten
-//   seconds. Other processes can only see the total, which includes memory that malloc and V8 keep for later.
+// - It writes to `folder` how much memory V8 reports as used by objects and buffers, at the lowest moment between two
+//   collections. It starts these itself, because the garbage of a minute would hide a leak. Other processes can only see
+//   the total, which includes memory that malloc and V8 keep for later.
 // - It writes the exit code there, and ends the node if the process `pid` of the test is gone.
 import { existsSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PerformanceEntry } from 'node:perf_hooks';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { isMainThread } from 'node:worker_threads';
 
 const lookMs = 250;
-const looksPerWrite = 40;
+const looksPerWrite = 60;
 const beforeEdgeMs = 120_000;
 
 const { folder, pid, clockEdgesMs } = JSON.parse(process.env.SOAK);
@@ -18,6 +21,7 @@ const { folder, pid, clockEdgesMs } = JSON.parse(process.env.SOAK);
 const [, name, number] = / --node-name (warren(\d))@/.exec(process.argv.join(' ')) ?? [];
 let lowest = Number.POSITIVE_INFINITY;
 let looks = 0;
+let collect = null;
 
 function setClock(offsetMs) {
   const now = performance.now.bind(performance);
@@ -38,6 +42,16 @@ function look() {
   if (existsSync('/proc/self') && !existsSync(`/proc/${pid}`)) process.exit(1);
   write('in-use', lowest);
   lowest = Number.POSITIVE_INFINITY;
+  collect ??= collector();
+  collect();
+}
+
+/** V8 exposes `gc` only in contexts that are created while the flag is set. */
+function collector() {
+  setFlagsFromString('--expose-gc');
+  const found = runInNewContext('gc');
+  setFlagsFromString('--no-expose-gc');
+  return found;
 }
 
 function write(kind, value) {

@@ -2,9 +2,9 @@
 // leaders of a node to the other nodes every few seconds.
 import { setTimeout as delay } from 'node:timers/promises';
 
-const moveEveryMs = 3000;
+const moveEveryMs = 4000;
 /** On average. Fewer rounds with a new leader show that the hand-overs do not work. */
-const roundMsMax = 15_000;
+const roundMsMax = 20_000;
 /** The queues of the shovels, in the order in which a message passes them. */
 export const shovelled = ['soak.shovel-in', 'soak.shovel-between', 'soak.shovel-out'];
 

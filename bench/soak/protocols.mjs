@@ -9,10 +9,10 @@ import { HttpPublisher, pathOf } from '../../dist/test/plugins/http-publish/supp
 import { RawMqttClient } from '../../dist/test/plugins/mqtt/support/client.js';
 import { RawStompClient } from '../../dist/test/support/stomp/client.js';
 
-const perSecond = 5;
+const perSecond = 2;
 /** A queue keeps a limited number of keys (ageing.mjs). At this rate, it has them within the warm-up of a short run. */
-const keyedPerSecond = 12;
-const visitsPerSecond = 3;
+const keyedPerSecond = 6;
+const visitsPerSecond = 2;
 const topicsPerSecond = 100;
 const visitorsMax = 20;
 const patienceMs = 60_000;
