@@ -20,7 +20,7 @@ export async function lagging(world, perSecond) {
   await channel.prefetch(50);
   const held = [];
   const release = () => {
-    while (held.length > 0 && (track.openCount > behindCount || !world.isPublishing)) {
+    while (held.length > 0 && (track.openCount - publisher.unconfirmed > behindCount || !world.isPublishing)) {
       const [number, message] = held.shift();
       track.settle(number);
       channel.ack(message);
@@ -40,7 +40,7 @@ export async function lagging(world, perSecond) {
       publisher.publish('', track.name, bodyBytes, [track], persistent);
       release();
     },
-    () => track.openCount > 2 * behindCount,
+    () => publisher.unconfirmed > behindCount / 4 || track.openCount > 2 * behindCount,
   );
 }
 
