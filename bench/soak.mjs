@@ -2,7 +2,7 @@
 //
 // It starts three nodes (after `npm run build`) whose counters and clocks are just below their edges (soak/ageing.mjs),
 // or uses a running broker. For a running broker, --pid and --data-dir enable the figures for memory and files. At rate 1,
-// nodes and clients together use about one core.
+// nodes and clients together use a little more than one core.
 //
 // The work, all at the same time and at a fixed rate:
 //
@@ -44,7 +44,7 @@ import { Watch } from './soak/watch.mjs';
 import * as option from './support/option-table.mjs';
 import { Workshop } from './support/workshop.mjs';
 
-const tickMs = 50;
+const tickMs = 100;
 const pingsPerSecond = 20;
 const drainMsMax = 180_000;
 /** For everything after the load. */

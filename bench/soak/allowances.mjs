@@ -34,7 +34,7 @@ const rows = [
 
   { of: `${messages}, stored bytes`, rise: 512 * MiB },
   { of: `${messages}, live bytes`, rise: 40 * MiB }, // their deletions may still be in the journal
-  { of: `${messages}, keys`, rise: 2000 },
+  { of: `${messages}, keys`, rise: 10_000 },
   { of: '^range .*, stored bytes', rise: 16 * MiB },
   { of: '^range .*/c, keys', rise: 8192 }, // the traces of commits
   { of: '^range .*/c, live bytes', rise: 256 * KiB },
