@@ -6,7 +6,10 @@ const [KiB, MiB] = [2 ** 10, 2 ** 20];
 /** The ranges with messages: see storage/database/message-keys.ts. */
 const messages = '^range messages/[mpqtyz]';
 
-/** `max` limits the figure itself. A row with `needsLimits` applies only with the lower limits of ageing.mjs. */
+/**
+ * `max` limits the figure itself. `perTable` is added for each table that LevelDB had at most. A row with `needsLimits`
+ * applies only with the lower limits of ageing.mjs.
+ */
 const rows = [
   { of: '^memory in use', rise: 32 * MiB },
   { of: '^heap', rise: 96 * MiB }, // with its garbage
@@ -20,8 +23,8 @@ const rows = [
   { of: '^ping p50', rise: 500 },
   { of: '^ping p99', rise: 2000 },
 
-  { of: '^file .*/MANIFEST-N, bytes', rise: 6 * KiB, needsLimits: true },
-  { of: '^file .*/LOG, bytes', rise: 16 * KiB, needsLimits: true },
+  { of: '^file .*/MANIFEST-N, bytes', rise: 6 * KiB, perTable: 100, needsLimits: true },
+  { of: '^file .*/LOG, bytes', rise: 16 * KiB, perTable: 150, needsLimits: true },
   { of: '^file .*/LOG.old, bytes', rise: 128 * KiB, needsLimits: true },
   { of: '^file messages/N.ldb, bytes', rise: 512 * MiB }, // the reclaimer's threshold (decision 0010)
   { of: '^file messages/N.ldb, count', rise: 512 },
@@ -46,11 +49,8 @@ const rows = [
   { of: '^range .*, live bytes', rise: 128 * KiB },
 ];
 
-export function allowanceOf(name, hasLowerLimits) {
-  const {
-    rise,
-    max = Number.POSITIVE_INFINITY,
-    needsLimits = false,
-  } = rows.find(({ of }) => new RegExp(of).test(name));
-  return { rise: needsLimits && !hasLowerLimits ? Number.POSITIVE_INFINITY : rise, max };
+export function allowanceOf(name, { hasLowerLimits, tableCount }) {
+  const row = rows.find(({ of }) => new RegExp(of).test(name));
+  const { rise, perTable = 0, max = Number.POSITIVE_INFINITY, needsLimits = false } = row;
+  return { rise: needsLimits && !hasLowerLimits ? Number.POSITIVE_INFINITY : rise + perTable * tableCount, max };
 }

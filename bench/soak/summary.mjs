@@ -18,7 +18,11 @@ const MiB = 2 ** 20;
 export function summarise({ samples, run, world, failures, notes }) {
   const { minutes } = run;
   const { findings } = world;
-  const all = seriesOf(samples).map((series) => judge(series, run));
+  const tableCount = samples.reduce(
+    (most, { figures }) => Math.max(most, figures['file messages/N.ldb, count'] ?? 0),
+    0,
+  );
+  const all = seriesOf(samples).map((series) => judge(series, { ...run, tableCount }));
   const grown = minutes < judgedMinutesMin ? [] : all.flatMap(({ complaints }) => complaints);
   const growth = grown.length === 0 ? 'nothing has grown' : 'GROWING';
   const isGood = grown.length + failures.length + findings.total === 0;
@@ -58,8 +62,9 @@ function seriesOf(samples) {
   });
 }
 
-function judge({ name, place, points }, { minutes, cycleMinutes, hasLowerLimits }) {
-  const { rise, max } = allowanceOf(name, hasLowerLimits);
+function judge({ name, place, points }, run) {
+  const { minutes, cycleMinutes } = run;
+  const { rise, max } = allowanceOf(name, run);
   const { early, late } = riseOf(points, minutes);
   const highest = points.reduce((most, { value }) => Math.max(most, value), 0);
   const complaints = [];
