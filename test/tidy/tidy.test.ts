@@ -104,6 +104,7 @@ test('private members are used only in known files, and only patch releases of t
     'cluster/transport/peer/tls.ts': '@grpc/grpc-js',
     'node/plugins/email/smtp-service.ts': 'smtp-server',
     'node/plugins/pgsql-listen/connection.ts': 'pg',
+    'storage/database/level-database.ts': 'classic-level',
     'storage/database/native-batch.ts': 'classic-level',
   };
   const privateUse = /[\w)?]\._[a-z]|override _|\b_handle\b|\bprocess\.binding\b|\bgetOwnPropertySymbols\b|'node:_/;
