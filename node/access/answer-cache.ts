@@ -7,11 +7,14 @@
  * Publishers cache routes that were allowed. `onExpired` is called when answers are dropped, so that those routes are
  * checked again.
  */
+import { createHash } from 'node:crypto';
 import type { Clock } from '../../proto/base/clock.ts';
 import { Undecided } from './access.ts';
 
 /** The cache needs a limit because clients choose the routing keys. The oldest answers are dropped first. */
 const ANSWERS_MAX = 20_000;
+/** A longer question is stored as its hash, because a client id can have 64 KiB. */
+const KEY_LENGTH_MAX = 256;
 /**
  * Shortest lifetime of an answer. With a shorter one, a method that needs several answers might never have all of them
  * at the same time.
@@ -59,11 +62,12 @@ export class AnswerCache {
 
   /**
    * Returns the cached answer, or starts to fetch it.
-   * @param key identifies the user and the question
+   * @param question identifies the user and the question
    * @param ask fetches the answer, or null if the server gives none; it must never reject
    * @throws Undecided if the answer has to be fetched
    */
-  get(key: string, ask: () => Promise<boolean | null>): boolean | null {
+  get(question: string, ask: () => Promise<boolean | null>): boolean | null {
+    const key = question.length > KEY_LENGTH_MAX ? createHash('sha256').update(question).digest('base64') : question;
     const known = this.answers.get(key);
     if (known !== undefined) return known.isAllowed;
     let answered = this.asked.get(key);

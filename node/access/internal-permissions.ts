@@ -9,6 +9,7 @@
 
 import { type Change, rowKey } from '../../cluster/metadata/definitions.ts';
 import type { MetadataListener, MetadataView } from '../../cluster/metadata-client.ts';
+import { type Cache, CacheBudget } from '../../proto/base/cache-budget.ts';
 import { compilePattern, type Pattern } from '../../proto/base/pattern.ts';
 import { resourceText } from '../../proto/base/resource-text.ts';
 import type { PermissionKind, Rights } from './access.ts';
@@ -20,6 +21,9 @@ import { expandVariables } from './topic-variables.ts';
  */
 const VERDICTS_MAX = 20_000;
 const PATTERNS_MAX = 2_000;
+/** The size of a verdict without its key, and of a compiled pattern for each character. Both may contain a client id. */
+const VERDICT_BYTES = 64;
+const PATTERN_BYTES_PER_CHARACTER = 500;
 
 /** The rights of an internal user. They are looked up by the user's name, so they follow changes of the metadata. */
 export class UserRights implements Rights {
@@ -56,14 +60,16 @@ export class UserRights implements Rights {
   }
 }
 
-export class InternalPermissions implements MetadataListener {
+export class InternalPermissions implements MetadataListener, Cache {
   private readonly view: MetadataView;
   private readonly onNote: (note: string) => void;
+  private readonly budget: CacheBudget;
   private readonly verdicts = new Map<string, boolean>();
   private readonly patterns = new Map<string, Pattern | null>();
 
   /** @param onNote logs a pattern that could not be evaluated */
-  constructor(view: MetadataView, onNote: (note: string) => void) {
+  constructor(view: MetadataView, onNote: (note: string) => void, budget = new CacheBudget()) {
+    this.budget = budget;
     this.view = view;
     this.onNote = onNote;
   }
@@ -113,6 +119,12 @@ export class InternalPermissions implements MetadataListener {
     }
   }
 
+  clear(): boolean {
+    this.verdicts.clear();
+    this.patterns.clear();
+    return false;
+  }
+
   /** The number of cached verdicts, for tests of the limit. */
   get verdictCount(): number {
     return this.verdicts.size;
@@ -120,6 +132,7 @@ export class InternalPermissions implements MetadataListener {
 
   private keep(key: string, verdict: boolean): boolean {
     if (this.verdicts.size >= VERDICTS_MAX) this.verdicts.clear();
+    this.budget.keep(this, VERDICT_BYTES + key.length);
     this.verdicts.set(key, verdict);
     return verdict;
   }
@@ -149,6 +162,7 @@ export class InternalPermissions implements MetadataListener {
     }
     const pattern = compiled.type === 'pattern' ? compiled : null;
     if (this.patterns.size >= PATTERNS_MAX) this.patterns.clear();
+    this.budget.keep(this, PATTERN_BYTES_PER_CHARACTER * text.length);
     this.patterns.set(text, pattern);
     return pattern;
   }

@@ -107,6 +107,8 @@ export interface BrokerParts {
   readonly asideMax?: number;
   /** The limit for messages that wait for stalled queues, and that for dead letters in transit. Absent: the highest. */
   readonly keptBytesMax?: number;
+  /** Absent: the broker has its own. */
+  readonly caches?: CacheBudget;
   /** The other nodes; null on a node that has none. */
   readonly remote: RemotePeers | null;
   readonly nodeTimeoutMs: number;
@@ -126,6 +128,8 @@ export interface BrokerParts {
 
 /** Number of rows that `load` processes between two yields: about 10 ms of work. */
 const ROWS_PER_SLICE = 2000;
+/** The approximate memory of a queue or a connection. */
+const OBJECT_BYTES = 15 * 1024;
 
 export class Broker implements BrokerForFrontEnds, MetadataListener {
   readonly clock: Clock;
@@ -133,7 +137,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   readonly turn: TurnQueue;
   readonly alarms = new BrokerAlarmBoard();
   readonly peerAlarms: PeerAlarms;
-  readonly caches = new CacheBudget();
+  readonly caches: CacheBudget;
   readonly churn = new Churn();
   readonly meters = new BrokerMeters();
   readonly events = new ClientEvents();
@@ -165,6 +169,8 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     this.clock = clock;
     this.messageTime = parts.messageTime;
     this.turn = turn;
+    const caches = parts.caches ?? new CacheBudget();
+    this.caches = caches;
     this.deadlines = new DeadlineHeap(parts.wake);
     const deadlines = this.deadlines;
     this.meters.dropLog = new DropLog(clock, deadlines, parts.onNote);
@@ -174,7 +180,17 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     const wideFanout = new WideFanout(clock, turn, deadlines);
     const windDown = new WindDown(clock, deadlines, wideFanout, () => this.queueClients());
     this.windDown = windDown;
-    const feeding = { clock, turn, deadlines, peerAlarms, store: parts.store, bestEffort, windDown, wideFanout };
+    const feeding = {
+      clock,
+      turn,
+      deadlines,
+      peerAlarms,
+      store: parts.store,
+      bestEffort,
+      windDown,
+      wideFanout,
+      caches,
+    };
     const keptBytesMax = parts.keptBytesMax ?? keptBytesMaxOf(Infinity);
     this.stalled = new StalledQueues(feeding, keptBytesMax);
     const router = new Router(createFaultLog(clock, parts.onNote));
@@ -242,7 +258,6 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       nodeLimits: parts.nodeLimits ?? NO_NODE_LIMITS,
       channelLimits: new ChannelLimits(metadata.view, parts.nodeName, parts.channelsMax || Infinity),
       ended,
-      caches: this.caches,
       churn: this.churn,
       meters: this.meters,
       events: this.events,
@@ -379,6 +394,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       if (change.table === 'queues' && change.after !== null) this.leaderships?.answer(change.after.id);
       if (change.table === 'queues' && change.before !== null && change.before.id !== change.after?.id) {
         this.unserved.onQueueDeleted(change.before);
+        this.caches.keep(null, OBJECT_BYTES);
       }
       if (change.after !== null) continue;
       if (change.table === 'queues' && change.before !== null) this.parts.remote?.forgetQueue(change.before.id);

@@ -22,6 +22,8 @@ export function contextOf(parts: ContextParts, watch: RoomWatch): FrontEndContex
   const { values } = parts.config;
   const { view } = parts.metadata;
   const timers = new SystemTimers();
+  const buffers = new BufferPool(timers);
+  broker.caches.keep(buffers, 0); // the pool has its own limits
   const handshakes = new Handshakes(HANDSHAKES_MAX, (max) => {
     log.warn(`${max} connections have not logged in yet: the oldest of them are closed for new ones`);
   });
@@ -33,7 +35,7 @@ export function contextOf(parts: ContextParts, watch: RoomWatch): FrontEndContex
     broker,
     access: parts.access.forProtocol('amqp091'),
     timers,
-    buffers: new BufferPool(timers),
+    buffers,
     settings: {
       frameMax: values.frameMax,
       initialFrameMax: values.initialFrameMax,

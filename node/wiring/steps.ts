@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { RunningTime, TIME_TICK_MS } from '../../cluster/time/running-time.ts';
+import { CacheBudget } from '../../proto/base/cache-budget.ts';
 import { errorText } from '../../proto/base/error-text.ts';
 import { pooledRandom } from '../../proto/base/random-pool.ts';
 import { queueText } from '../../proto/base/resource-text.ts';
@@ -75,7 +76,8 @@ export async function loadBroker(
 ) {
   const { config, clock, log, turn, name, nodeId, incarnation, metadata, policies, placement, remote } = node;
   const { values } = config;
-  const permissions = new InternalPermissions(metadata.view, (text) => log.info(text));
+  const caches = new CacheBudget();
+  const permissions = new InternalPermissions(metadata.view, (text) => log.info(text), caches);
   metadata.subscribe(permissions);
   const brokerClock = new BrokerClock(clock);
   const { limitBytes } = memoryLimits(values.memoryWatermark, totalMemoryBytes());
@@ -90,6 +92,7 @@ export async function loadBroker(
     placement,
     exchangeTypes,
     createQueue: queueFactory,
+    caches,
     nodeId,
     nodeName: name,
     incarnation,

@@ -6,6 +6,9 @@
  * Many refusals show that other keys are in use, and then the cache or all caches are emptied. A client that has filled
  * the budget therefore cannot keep it. Lookups do no accounting.
  *
+ * Some entries cannot be refused, such as the state of a publisher for a queue. They have a second allowance of the same
+ * size, and all caches are emptied whenever it is used up.
+ *
  * An entry must not contain a buffer of Node's pool, which would keep its whole slab in memory: use `ownBytes`.
  */
 
@@ -15,23 +18,28 @@ export const CACHE_BYTES_MAX = 64 * 1024 * 1024;
 export const REFUSED_FACTOR = 8;
 /** The size of an empty table, with its place in the budget. */
 const TABLE_BYTES = 300;
+/** The smallest allowance for entries that cannot be refused, so that the caches are not emptied for each of them. */
+const KEPT_BYTES_MIN = 1024 * 1024;
 
-interface Cache {
-  clear(): void;
+export interface Cache {
+  /** Drops all entries that are not in use. Returns true if the budget must empty it again later. */
+  clear(): boolean;
 }
 
 export class CacheBudget {
-  /** The estimated size of all entries. */
+  /** The estimated size of the entries that `take` has allowed. */
   bytes = 0;
   private bytesMax = CACHE_BYTES_MAX;
   private refusedBytes = 0;
+  /** What `keep` has counted since the caches were emptied. */
+  private keptBytes = 0;
   /** The caches that have entries. */
   private readonly caches = new Set<Cache>();
 
-  /** Empties all caches if they exceed the new limit. */
+  /** Empties all caches if they exceed the new limit, or if it is 0. */
   setLimit(bytesMax: number): void {
     this.bytesMax = bytesMax;
-    if (this.bytes > bytesMax) this.clear();
+    if (this.bytes > bytesMax || bytesMax === 0) this.clear();
   }
 
   /** Returns false if there is no room. */
@@ -46,15 +54,25 @@ export class CacheBudget {
     return true;
   }
 
+  /**
+   * Counts an entry that cannot be refused. Call it before adding the entry, because it may empty all caches.
+   * @param cache null for an object that has ended, and that any cache may still refer to
+   */
+  keep(cache: Cache | null, bytes: number): void {
+    if (this.keptBytes > Math.max(this.bytesMax, KEPT_BYTES_MIN)) this.clear();
+    this.keptBytes += bytes;
+    if (cache !== null) this.caches.add(cache);
+  }
+
   /** @param bytes everything that the cache has taken */
   release(cache: Cache, bytes: number): void {
     this.bytes -= bytes;
     this.caches.delete(cache);
   }
 
-  private clear(): void {
-    for (const cache of this.caches) cache.clear();
-    this.refusedBytes = 0;
+  clear(): void {
+    for (const cache of this.caches) if (!cache.clear()) this.caches.delete(cache);
+    this.refusedBytes = this.keptBytes = 0;
   }
 }
 
@@ -94,10 +112,11 @@ export class CacheMap<Key, Value> {
   }
 
   /** Also call it when the owner ends. Otherwise, the entries stay until the budget empties all caches. */
-  clear(): void {
+  clear(): boolean {
     this.budget.release(this, this.bytes);
     this.map = null;
     this.bytes = 0;
     this.refusedCount = 0;
+    return false;
   }
 }

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Change } from '../../cluster/metadata/definitions.ts';
 import { InternalPermissions } from '../../node/access/internal-permissions.ts';
+import { CacheBudget } from '../../proto/base/cache-budget.ts';
 import { TestView } from './support/test-view.ts';
 
 function world(): { view: TestView; access: InternalPermissions; notes: string[] } {
@@ -116,4 +117,18 @@ test('topic permissions apply only if some exist, and the values of variables ma
   assert.equal(access.isTopicAllowed('anna', '/', 'amq.topic', 'write', '.*', '.*'), true);
   assert.equal(access.isTopicAllowed('anna', '/', 'amq.topic', 'write', 'x', '.*'), false);
   assert.equal(access.isTopicAllowed('anna', '/', 'amq.topic', 'write', 'x', 'x'), true);
+});
+
+test('verdicts with long keys stay within the budget of the caches, which can empty them', () => {
+  const view = new TestView();
+  const budget = new CacheBudget();
+  budget.setLimit(2_000_000);
+  const access = new InternalPermissions(view, () => {}, budget);
+  view.permit('anna', '/', '.*', '.*', '.*');
+  for (let i = 0; i < 1000; i++) {
+    assert.equal(access.isAllowed('anna', '/', 'write', `${i}`.padEnd(10_000)), true);
+    assert.ok(access.verdictCount <= 201, `${access.verdictCount} verdicts`);
+  }
+  budget.setLimit(0);
+  assert.equal(access.verdictCount, 0);
 });

@@ -17,6 +17,7 @@ import {
   HIGH_WATER_BYTES,
   Outbox,
 } from '../../node/network/output/outbox.ts';
+import { CacheBudget } from '../../proto/base/cache-budget.ts';
 import { FakeSocket, FakeTimers, FakeTurns } from '../amqp091/support/fakes.ts';
 
 function outboxWith() {
@@ -105,6 +106,18 @@ test('the pool drops parts that were unused for a while', () => {
   }
   assert.ok(pool.take(PART_BUFFER_BYTES) === wanted, 'one was wanted all the time');
   assert.ok(!parts.includes(pool.take(PART_BUFFER_BYTES)), 'the other two were not');
+});
+
+test('the pool drops its free buffers whenever the caches are emptied', () => {
+  const budget = new CacheBudget();
+  const pool = new BufferPool(new FakeTimers());
+  budget.keep(pool, 0);
+  for (const bytes of [SMALL_BUFFER_BYTES, MEDIUM_BUFFER_BYTES, LARGE_BUFFER_BYTES, PART_BUFFER_BYTES]) {
+    const buffer = pool.take(bytes);
+    pool.give(buffer);
+    budget.clear();
+    assert.ok(pool.take(bytes) !== buffer);
+  }
 });
 
 test('idle connections take small buffers, busier ones larger ones', () => {

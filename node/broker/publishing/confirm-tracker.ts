@@ -129,6 +129,16 @@ export class ConfirmTracker {
     }
   }
 
+  /** Frees the ring if no token is pending. */
+  shrink(): void {
+    if (this.live > 0) return;
+    this.tokens = NO_TOKENS;
+    this.remaining = this.takers = NO_COUNTS;
+    this.messages = NO_MESSAGES;
+    this.mask = NO_SLOTS_MASK;
+    this.head = 0;
+  }
+
   private countCopies(slot: number, count: number): void {
     const message = this.messages[slot]!;
     if (!message.isPersistent) this.fanOutBytes += count * message.memoryBytes;

@@ -18,6 +18,8 @@ export interface HeldPublish {
 
 export class PublishTarget {
   readonly destination: QueueDestination;
+  /** False while its writer has forgotten it. A route may still refer to it. */
+  isListed: boolean;
   /** Number of publishes that the queue has not answered. */
   outstanding: number;
   /** True from the first `moved` until all buffered messages were given to the new leader. */
@@ -42,6 +44,7 @@ export class PublishTarget {
 
   constructor(destination: QueueDestination) {
     this.destination = destination;
+    this.isListed = false;
     this.outstanding = 0;
     this.isMoved = false;
     this.isAway = false;
@@ -55,8 +58,10 @@ export class PublishTarget {
     this.buffered = new RingQueue<HeldPublish>();
   }
 
+  /** True if a new target could replace this one. */
   get isIdle(): boolean {
-    return this.outstanding === 0 && this.buffered.length === 0 && this.isFlowOpen && !this.isStalled;
+    const isWaiting = this.pendingCount > 0 || this.waitingBytes > 0 || this.isMoved || this.alarm !== null;
+    return !isWaiting && this.isFlowOpen && !this.isStalled;
   }
 
   get pendingCount(): number {

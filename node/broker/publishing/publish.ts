@@ -9,6 +9,7 @@
  * is rejected.
  */
 
+import type { CacheBudget } from '../../../proto/base/cache-budget.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import { Address } from '../../../proto/entry/address.ts';
@@ -30,7 +31,13 @@ import { permissionRefusal, topicRefusal } from './permissions.ts';
 import type { PublishTarget } from './publish-target.ts';
 import { QueueWriter, type QueueWriterContext } from './queue-writer.ts';
 
+/** A publisher keeps its latest route outside the budget of the caches. So the budget can empty a route with more queues. */
+const SMALL_ROUTE_QUEUES_MAX = 32;
+/** The size of such a route for each queue, including a share of the rest. */
+const ROUTE_BYTES_PER_QUEUE = 24;
+
 export interface PublisherContext extends QueueWriterContext {
+  readonly caches: CacheBudget;
   readonly topology: Topology;
   readonly router: Router;
   readonly firehose: Firehose;
@@ -38,13 +45,13 @@ export interface PublisherContext extends QueueWriterContext {
 }
 
 class PublisherRoute implements Route {
-  readonly generation: number;
+  generation: number;
   readonly address: Address;
   readonly vhost: Vhost;
   readonly exchange: Exchange;
   /** Empty when `isPerMessage`. */
-  readonly targets: readonly PublishTarget[];
-  readonly isPerMessage: boolean;
+  targets: readonly PublishTarget[];
+  isPerMessage: boolean;
   readonly topic: string | null;
 
   constructor(
@@ -68,6 +75,14 @@ class PublisherRoute implements Route {
   get queueCount(): number {
     return this.targets.length;
   }
+
+  /** Makes the route stale, and frees its targets. A message that still uses it is routed again. */
+  clear(): boolean {
+    this.generation = -1;
+    this.targets = [];
+    this.isPerMessage = true;
+    return false;
+  }
 }
 
 export class BrokerPublisher implements Publisher {
@@ -81,7 +96,6 @@ export class BrokerPublisher implements Publisher {
   private readonly channelNumber: number;
   private readonly writer: QueueWriter;
   private readonly watch: ClientWatch;
-  private readonly targetBuffer: PublishTarget[] = [];
 
   constructor(
     context: PublisherContext,
@@ -116,7 +130,7 @@ export class BrokerPublisher implements Publisher {
     topic: string | null,
     isChecked: boolean,
   ): Route | Refusal {
-    const { topology, router } = this.context;
+    const { topology, router, caches } = this.context;
     const vhost = topology.vhosts.get(this.identity.vhost);
     const exchange = vhost?.exchanges.get(exchangeName);
     if (vhost === undefined || exchange === undefined) return notFound('exchange', exchangeName, this.identity.vhost);
@@ -134,7 +148,9 @@ export class BrokerPublisher implements Publisher {
     const address = topic?.includes('.')
       ? new Address(exchangeName, routingKey)
       : addressOf(targets, exchangeName, routingKey);
-    return new PublisherRoute(topology.generation, address, vhost, exchange, targets, isPerMessage, topic);
+    const route = new PublisherRoute(topology.generation, address, vhost, exchange, targets, isPerMessage, topic);
+    if (targets.length > SMALL_ROUTE_QUEUES_MAX) caches.keep(route, ROUTE_BYTES_PER_QUEUE * targets.length);
+    return route;
   }
 
   isCurrent(route: Route): boolean {
@@ -207,8 +223,7 @@ export class BrokerPublisher implements Publisher {
       return PublishResult.rejected;
     }
     // Copy the matches: a queue may dead-letter another message, and routing that one overwrites them.
-    const targets = this.targetBuffer;
-    targets.length = 0;
+    const targets: PublishTarget[] = [];
     for (let i = 0; i < matches.queues.length; i++) targets.push(this.writer.target(matches.queues[i]!));
     const replies = matches.replies.length;
     route.exchange.counters.publishOut += targets.length + replies - matches.storedCount;

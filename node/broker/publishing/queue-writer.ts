@@ -18,6 +18,7 @@
  *
  * Hot path: `write` and `onPublished`.
  */
+import type { Cache, CacheBudget } from '../../../proto/base/cache-budget.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
 import { LazyMap, LazySet } from '../../../proto/base/lazy-map.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
@@ -66,7 +67,8 @@ const HELD_OVERHEAD_BYTES = 16 * 1024;
 const ATTEMPTS_PER_TURN = 3;
 const RETRY_MS_MIN = 10;
 const RETRY_MS_MAX = 500;
-const TARGETS_BEFORE_PRUNING = 64;
+/** The size of a target, with its place in the table. */
+const TARGET_BYTES = 250;
 
 export interface QueueWriterContext {
   readonly clock: Clock;
@@ -79,10 +81,11 @@ export interface QueueWriterContext {
   readonly windDown?: WindDown;
   /** Absent for writers with a single queue. */
   readonly wideFanout?: WideFanout;
+  readonly caches?: CacheBudget;
 }
 
 export class QueueWriter
-  implements PublishSink, Flushable, DeadlineItem, PeerAlarmWatcher, PausedPublisher, WideWriter
+  implements PublishSink, Flushable, DeadlineItem, PeerAlarmWatcher, PausedPublisher, WideWriter, Cache
 {
   readonly turnStage = TurnStage.queues;
   isDirty = false;
@@ -108,7 +111,6 @@ export class QueueWriter
   private isCheckDue = false;
   private lastQueue: Queue | null = null;
   private lastTarget: PublishTarget | null = null;
-  private pruneAt = TARGETS_BEFORE_PRUNING;
   /** Targets that have asked for a pause. A `WindDown` counts as one. */
   private closedTargets = 0;
   /** The last target that has asked for a pause. */
@@ -129,25 +131,41 @@ export class QueueWriter
 
   /** Returns the target for a queue, and creates it on first use. */
   target(destination: QueueDestination): PublishTarget {
-    const id = destination.queue.id;
-    let target = this.targets.get(id);
-    if (target === undefined) {
-      if (this.targets.size >= this.pruneAt) this.prune();
-      target = new PublishTarget(destination);
-      this.targets.set(id, target);
-    }
+    return this.targets.get(destination.queue.id) ?? this.list(new PublishTarget(destination));
+  }
+
+  /** Returns the target that has the state for the same queue. */
+  private current(target: PublishTarget): PublishTarget {
+    return target.isListed ? target : (this.targets.get(target.destination.queue.id) ?? this.list(target));
+  }
+
+  private list(target: PublishTarget): PublishTarget {
+    this.context.caches?.keep(this, TARGET_BYTES);
+    this.targets.set(target.destination.queue.id, target);
+    target.isListed = true;
     return target;
+  }
+
+  /** Forgets the idle targets. There is one for each publisher and queue, and it keeps a deleted queue in memory. */
+  clear(): boolean {
+    for (const [id, target] of this.targets.entries()) {
+      target.isListed = !target.isIdle;
+      if (!target.isListed) this.targets.delete(id);
+    }
+    this.lastQueue = this.lastTarget = this.pausedBy = null;
+    this.tracker.shrink();
+    return this.targets.size > 0;
   }
 
   /** Publishes a message. @param targets at least one, without duplicates */
   write(targets: readonly PublishTarget[], message: Message, token: number): PublishResult {
-    if (this.peerAlarms?.isAny === true) for (const target of targets) this.checkAlarm(target);
+    if (this.peerAlarms?.isAny === true) for (const target of targets) this.checkAlarm(this.current(target));
     const isSpread = targets.length > 1 && this.beginFanOut(targets.length, message);
     let isPending = false;
     let isRejected = false;
     let endedCount = 0;
     for (let i = 0; i < targets.length; i++) {
-      const outcome = this.give(targets[i]!, message, token, isSpread);
+      const outcome = this.give(this.current(targets[i]!), message, token, isSpread);
       if (outcome === PublishOutcome.pending) {
         // Expect one extra answer, given after the loop, so that the token can't complete during the loop.
         if (isPending) this.tracker.expect(token);
@@ -186,6 +204,7 @@ export class QueueWriter
   /** Stops calls of the sink. Pending publishes are still completed, unless the node has no room to hold them. */
   close(): void {
     this.isClosed = true;
+    this.context.caches?.release(this, 0);
     this.replyNodeId = null;
     for (const { outstanding, destination } of this.targets.values()) {
       if (outstanding > 0) destination.queue.onSinkClosed?.();
@@ -309,7 +328,7 @@ export class QueueWriter
   }
 
   private targetOf(queue: Queue): PublishTarget {
-    // The target exists, because even the target of a deleted queue is kept while it has unanswered publishes.
+    // The target exists, because it is kept while it has unanswered publishes.
     const target = this.targets.get(queue.id)!;
     this.lastQueue = queue;
     this.lastTarget = target;
@@ -574,16 +593,6 @@ export class QueueWriter
     this.isFlowOpen = isOpen;
     this.updateWatch();
     if (!this.isClosed) this.sink.onPublisherFlow(isOpen);
-  }
-
-  /** Removes idle targets of deleted queues, so that publishing to many temporary queues does not leak memory. */
-  private prune(): void {
-    for (const [id, target] of this.targets.entries()) {
-      if (target.destination.isGone && target.isIdle && target.alarm === null) this.targets.delete(id);
-    }
-    this.lastQueue = null;
-    this.lastTarget = null;
-    this.pruneAt = Math.max(TARGETS_BEFORE_PRUNING, this.targets.size * 2);
   }
 }
 

@@ -3,8 +3,10 @@
  *
  * Output buffers have three sizes. Small ones serve thousands of idle connections that each send a heartbeat in the
  * same turn. Medium ones serve the hundreds of receivers of a fan-out. Large ones serve busy connections. Buffers for
- * body parts are needed in bursts, so unused ones are freed after a delay.
+ * body parts are needed in bursts, so unused ones are freed after a delay. The others are freed when the node empties its
+ * caches.
  */
+import type { Cache } from '../../../proto/base/cache-budget.ts';
 import { TAIL_PART_BYTES } from '../../../proto/entry/message.ts';
 import type { TimerHandle, Timers } from '../../base/timers.ts';
 
@@ -21,7 +23,7 @@ export const PART_BUFFERS_KEPT = 512;
 /** Part buffers that stay unused for this time are freed. */
 export const PARTS_KEPT_MS = 1000;
 
-export class BufferPool {
+export class BufferPool implements Cache {
   private readonly timers: Timers;
   private readonly small: Buffer[] = [];
   private readonly medium: Buffer[] = [];
@@ -63,6 +65,12 @@ export class BufferPool {
       if (this.parts.length < PART_BUFFERS_KEPT) this.parts.push(buffer);
       if (this.timer === null) this.watchParts();
     }
+  }
+
+  clear(): boolean {
+    for (const free of [this.small, this.medium, this.large, this.parts]) free.length = 0;
+    this.partsUnwanted = 0;
+    return true;
   }
 
   private watchParts(): void {
