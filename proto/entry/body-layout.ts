@@ -11,7 +11,7 @@ const GROWN_WASTE_FACTOR_MAX = 3;
 
 /** Returns `Message.bytes` for the body `[start, end)`. It begins with the properties. */
 export function contentBytesOf(properties: Buffer, body: Buffer, start: number, end: number): Buffer {
-  if (hasParts(end - start)) return properties;
+  if (hasParts(end - start)) return Buffer.from(properties);
   const bytes = Buffer.allocUnsafe(properties.length + end - start);
   copyBytes(bytes, copyBytes(bytes, 0, properties, 0, properties.length), body, start, end);
   return bytes;

@@ -12,6 +12,7 @@
  *
  * Source: STOMP 1.2, "Augmented BNF".
  */
+import { renewOwnBytes } from '../base/copy-bytes.ts';
 import { equalsRange } from '../base/equals-range.ts';
 import { malformed, StompError } from './errors.ts';
 import { decodeHead, type FrameHead, type StompVersion } from './frame-head.ts';
@@ -183,7 +184,7 @@ export class FrameParser {
     const { at, headBytes } = this;
     if (head.command !== 'SEND' || head.headers.has('receipt') || headBytes > REPEATED_HEAD_BYTES_MAX) return;
     this.lastHead = head;
-    this.lastHeadBytes = Buffer.from(this.bytes.subarray(at, at + headBytes));
+    this.lastHeadBytes = renewOwnBytes(this.lastHeadBytes, this.bytes, at, at + headBytes);
   }
 
   private append(chunk: Buffer): void {

@@ -9,7 +9,7 @@
 
 import { isUtf8 } from 'node:buffer';
 import { withJoinedData } from '../../../../proto/amqp10/plain-body.ts';
-import { copyBytes } from '../../../../proto/base/copy-bytes.ts';
+import { copyBytes, ownBytes, renewOwnBytes } from '../../../../proto/base/copy-bytes.ts';
 import { equalsRange } from '../../../../proto/base/equals-range.ts';
 import type { Address } from '../../../../proto/entry/address.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
@@ -91,17 +91,18 @@ export class MessageWriter {
     const destination = headerLine('destination', destinationOf(address, context.settings.topicExchange), version);
     const unfinished = (name: string) => headerLine(name, idPrefix, version).slice(0, -1);
     const hasAck = version === '1.2' && terms.ackMode !== 'auto';
+    const bytes = Buffer.from(`MESSAGE\n${subscription}${destination}${unfinished('message-id')}`);
     return {
       address,
-      bytes: Buffer.from(`MESSAGE\n${subscription}${destination}${unfinished('message-id')}`),
-      ack: hasAck ? (start?.ack ?? Buffer.from(unfinished('ack'))) : null,
+      bytes: renewOwnBytes(start?.bytes ?? NO_BYTES, bytes),
+      ack: hasAck ? (start?.ack ?? ownBytes(Buffer.from(unfinished('ack')))) : null,
     };
   }
 
   private linesOf({ bytes, propertiesStart: start, propertiesEnd: end }: Message): Buffer {
     if (!equalsRange(this.properties, bytes, start, end)) {
-      this.properties = Buffer.from(bytes.subarray(start, end));
-      this.lines = Buffer.from(headerLinesOf(bytes, start, end, this.connection.version));
+      this.properties = renewOwnBytes(this.properties, bytes, start, end);
+      this.lines = renewOwnBytes(this.lines, Buffer.from(headerLinesOf(bytes, start, end, this.connection.version)));
     }
     return this.lines;
   }

@@ -5,6 +5,7 @@
  * queue of its `reply-to`. It has no effect until then, and is executed again from the start.
  */
 
+import { renewOwnBytes } from '../../../../proto/base/copy-bytes.ts';
 import { LazySet } from '../../../../proto/base/lazy-map.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import type { FrameHead } from '../../../../proto/stomp/frame-head.ts';
@@ -25,6 +26,7 @@ import { hasQueueHeaders, queueOfSend } from '../mapping/queue-declaration.ts';
 
 /** Queues of which one client remembers that it has sent to them. A full set is emptied. */
 const USED_QUEUES_MAX = 4096;
+const NO_BYTES = Buffer.alloc(0);
 
 /** A destination that the client has used. */
 interface Target {
@@ -142,7 +144,8 @@ export class Publishing implements PublisherSink, AlarmListener, Prober {
       if (subscription === null) return subscribeToReplies(this.client, replyTo);
       replyQueue = subscription.queue.definition.name;
     }
-    this.last = { head, target, properties: propertiesOf(headers, replyQueue) };
+    const properties = renewOwnBytes(this.last?.properties ?? NO_BYTES, propertiesOf(headers, replyQueue));
+    this.last = { head, target, properties };
     return null;
   }
 
