@@ -130,6 +130,8 @@ export interface BrokerParts {
 const ROWS_PER_SLICE = 2000;
 /** The approximate memory of a queue or a connection. */
 const OBJECT_BYTES = 15 * 1024;
+/** The same for a message that is delivered, delayed or blocked, without its content. */
+const MESSAGE_BYTES = 400;
 
 export class Broker implements BrokerForFrontEnds, MetadataListener {
   readonly clock: Clock;
@@ -319,6 +321,19 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   private leaderSideOf(queueId: number): LiveQueue | null {
     const queue = this.topology.queuesById.get(queueId)?.queue ?? null;
     return queue instanceof StreamClient ? queue.upstream : queue;
+  }
+
+  /** Returns a rough upper bound of the memory that the queues, messages and connections of this node need. */
+  neededBytes(): number {
+    let bytes = OBJECT_BYTES * (this.topology.queuesById.size + this.connections.count);
+    for (const { queue } of this.topology.queuesById.values()) {
+      const led = queue instanceof QueueClient ? queue.led : queue;
+      if (!(led instanceof LocalQueue)) continue;
+      const { waitingCount, waitingBytes } = led.contents;
+      bytes += MESSAGE_BYTES * (waitingCount + led.unsettledCount);
+      bytes += Math.min(waitingBytes, this.parts.limits.windowBytesMax);
+    }
+    return bytes;
   }
 
   private queueClients(): readonly QueueClient[] {

@@ -75,6 +75,14 @@ export class NodeHost implements ProcessOperations {
     return this.node?.unwrittenBytes() ?? 0;
   }
 
+  get neededBytes(): number {
+    return this.node?.neededBytes() ?? 0;
+  }
+
+  emptyCaches(): void {
+    this.node?.emptyCaches();
+  }
+
   /**
    * Starts the broker. Resolves when it serves clients or an operator aborts the start. @throws as `runNode`
    */

@@ -119,6 +119,9 @@ export interface RunningNode {
   readonly cookieFile: string | null;
   /** Returns the bytes of messages that are not yet written to disk. */
   unwrittenBytes(): number;
+  /** See `Broker.neededBytes`. */
+  neededBytes(): number;
+  emptyCaches(): void;
   /** Resolves when all confirmed messages are on disk. */
   stop(): Promise<void>;
 }

@@ -94,6 +94,8 @@ async function start(options: NodeOptions, stops: Stops): Promise<RunningNode> {
     portOf,
     cookieFile: admin?.cookieFile ?? null,
     unwrittenBytes,
+    neededBytes: () => node.broker.neededBytes(),
+    emptyCaches: () => node.broker.caches.clear(),
     stop: () => stops.stop(),
   };
 }
