@@ -100,7 +100,7 @@ Maintainer: The Warren authors <authors@warren.invalid>
 Section: net
 Priority: optional
 Depends: nodejs (>= 20.19), adduser
-Recommends: python3
+Recommends: libjemalloc2, python3
 Installed-Size: ${Math.ceil(bytesBelow(root) / 1024)}
 Description: message broker for programs written for RabbitMQ
  They connect to port 5672 with AMQP 0-9-1 and work. What was confirmed is on

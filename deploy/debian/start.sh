@@ -24,4 +24,5 @@ if [ -d "$rabbitmq" ]; then
   done
 fi
 export RABBITMQ_CONFIG_FILES="$files/etc/warren/warren.conf:${RABBITMQ_CONFIG_FILES:-/etc/warren/conf.d}"
+. /usr/lib/warren/allocator.sh
 exec /usr/bin/warren --data-dir $data "$@"

@@ -17,8 +17,8 @@ RUN node deploy/tooling/install.mjs --root /installed --for docker
 RUN for tool in bin/rabbitmq*; do ln -s ../lib/warren/$tool /installed/usr/bin/; done
 
 FROM ${NODE_IMAGE}
-# For rabbitmqadmin.
-RUN apt-get update && apt-get install -y --no-install-recommends python3 && rm -rf /var/lib/apt/lists/*
+# The memory allocator of the node, and Python for rabbitmqadmin.
+RUN apt-get update && apt-get install -y --no-install-recommends libjemalloc2 python3 && rm -rf /var/lib/apt/lists/*
 COPY --from=build /installed/usr /usr
 # Derived images call the entry point by the name that it has in RabbitMQ's image. The base image has a file of that name.
 RUN ln -sf /usr/bin/start-warren /usr/local/bin/docker-entrypoint.sh

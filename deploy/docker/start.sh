@@ -15,6 +15,7 @@ for word; do
   if [ "$word" = --ephemeral ]; then opens_data=false; fi
 done
 . /usr/lib/warren/environment.sh
+. /usr/lib/warren/allocator.sh
 $opens_data || exec env WARREN_REMOTE_GUEST="${WARREN_REMOTE_GUEST:-true}" warren "$@"
 
 quoted() { case $1 in *[!A-Za-z0-9/@._-]*) printf '"%s"' "$1" ;; *) printf %s "$1" ;; esac }

@@ -60,7 +60,8 @@ export function install(root, target, cpu = process.arch) {
   writeFileSync(join(programs, 'warrenctl'), warrenctl, { mode: 0o755 });
   cpSync(join(checkout, 'deploy', target, 'start.sh'), join(programs, 'start-warren'));
   cpSync(join(checkout, 'deploy', target, 'environment.sh'), join(library, 'environment.sh'));
-  cpSync(join(checkout, 'deploy/tooling/probe.bash'), join(library, 'probe.bash'));
+  for (const name of ['probe.bash', 'allocator.sh'])
+    cpSync(join(checkout, 'deploy/tooling', name), join(library, name));
   makeReadable(join(root, 'usr'));
 }
 

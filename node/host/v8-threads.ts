@@ -8,9 +8,9 @@
  * low-priority threads. `young-generation.ts` keeps those collections short.
  *
  * Node does not expose the ids of V8's threads. They are the first threads that it starts, and Linux lists threads in
- * the order of their creation.
+ * the order of their creation. Only the thread of jemalloc can be older.
  */
-import { opendirSync } from 'node:fs';
+import { opendirSync, readFileSync } from 'node:fs';
 import { setFlagsFromString } from 'node:v8';
 import { lowerThread } from '../../storage/database/thread-priority.ts';
 
@@ -31,12 +31,20 @@ export function lowerV8Threads(): readonly number[] {
   const flags = [...process.execArgv, process.env.NODE_OPTIONS ?? ''].join(' ');
   if (/v8[-_]pool[-_]size/.test(flags)) return [];
   const threads = threadsInOrder()
-    .filter((id) => id !== process.pid)
+    .filter((id) => id !== process.pid && !isOfJemalloc(id))
     .slice(0, V8_THREADS);
   if (threads.length < V8_THREADS) return [];
   if (!threads.every((id) => lowerThread(id, NICE_MORE))) return [];
   setFlagsFromString('--no-parallel-scavenge');
   return threads;
+}
+
+function isOfJemalloc(id: number): boolean {
+  try {
+    return readFileSync(`/proc/self/task/${id}/comm`, 'latin1').startsWith('jemalloc');
+  } catch {
+    return false; // expected: the thread has ended
+  }
 }
 
 function threadsInOrder(): number[] {

@@ -54,3 +54,13 @@ test('priorities stay unchanged if --v8-pool-size is set', { skip }, () => {
     console.log(JSON.stringify([lowerV8Threads(), threads().every((id) => getPriority(id) === own)]));`;
   assert.deepEqual(inProcess(['--v8-pool-size=2'], lines), [[], true]);
 });
+
+test('the thread of jemalloc is not taken for one of V8', { skip }, () => {
+  const lines = `
+    import { writeFileSync } from 'node:fs';
+    const [, oldest] = threads().sort((a, b) => a - b);
+    writeFileSync('/proc/self/task/' + oldest + '/comm', 'jemalloc_bg_thd');
+    const lowered = lowerV8Threads();
+    console.log(JSON.stringify([lowered.length, lowered.includes(oldest)]));`;
+  assert.deepEqual(inProcess([], lines), [5, false]);
+});
