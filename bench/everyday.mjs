@@ -1,6 +1,7 @@
 // Measures workloads that are shaped like those of applications, on a cluster: `node bench/everyday.mjs`, after
 // `npm run build`. Clients and the leaders of the queues are spread over the nodes. The brokers take turns, and the table
 // has medians. With --counts, it prints what a message causes in Warren instead. The more messages share a batch, the less that is.
+// With --rest, it prints the memory that new nodes keep after one run.
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,6 +10,7 @@ import { root, WarrenNode } from './support/broker-node.mjs';
 import { clusterKinds } from './support/clusters.mjs';
 import { markdownTable, number } from './support/figures.mjs';
 import { LoadGenerator } from './support/load.mjs';
+import { readMemory } from './support/memory.mjs';
 import * as option from './support/option-table.mjs';
 import { printReport, runSuite } from './support/suite.mjs';
 import { Workshop } from './support/workshop.mjs';
@@ -34,6 +36,7 @@ const options = option.read('node bench/everyday.mjs [options]', {
   nodes: option.whole(3, 'nodes of each cluster'),
   mirrored: option.flag('uses classic queues with ha-mode all instead of quorum queues; needs RabbitMQ 3'),
   counts: option.flag('counts commits, keys, frames and allocated bytes per message'),
+  rest: option.whole(undefined, 'prints the private memory of new nodes this many seconds after one run'),
 });
 const { only: keys, rounds, seconds, warmup: firstWarmup, against } = options;
 const queueArguments = options.mirrored
@@ -42,7 +45,11 @@ const queueArguments = options.mirrored
 
 const workshop = new Workshop();
 const load = new LoadGenerator(workshop, 'amqpbench');
-await (options.counts ? count() : compare());
+// Erlang's busy waiting would count as processor time.
+const variables = { RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: '+sbwt none +sbwtdcpu none +sbwtdio none' };
+const brokers = options.brokers.map((kind) => (kind === 'rabbitmq' ? { kind, variables } : { kind }));
+const subjects = against === undefined ? brokers : [{}, { checkout: against, title: against }];
+await (options.counts ? count() : options.rest ? rest() : compare());
 
 async function start({ kind = 'warren', checkout = root, ...fields }) {
   WarrenNode.checkout = resolve(checkout);
@@ -64,7 +71,7 @@ async function run({ ports, pids, folder }, key, isLast, warmup) {
   if (own.includes('--preload')) {
     const fill = await runOf(words, own, '--no-drain');
     const diskBytes = diskBytesOf(folder);
-    const drain = await runOf(words, own, '--preload', 0, '--drain', fill.confirmed);
+    const drain = await runOf(words, own, '--preload', 0, '--drain', fill.confirmed, options.rest ? ['--keep'] : []);
     if (drain.drained !== fill.preloaded)
       throw new Error(`${drain.drained} of ${fill.preloaded} messages were consumed`);
     return { ...fill, ...drain, diskBytes, writtenBytes: written() - before };
@@ -88,16 +95,34 @@ function writtenBytesOf(pid) {
 }
 
 function compare() {
-  // Erlang's busy waiting would count as processor time.
-  const variables = { RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: '+sbwt none +sbwtdcpu none +sbwtdio none' };
-  const brokers = options.brokers.map((kind) => (kind === 'rabbitmq' ? { kind, variables } : { kind }));
   return runSuite({
     options,
-    subjects: against === undefined ? brokers : [{}, { checkout: against, title: against }],
+    subjects,
     scenarios: keys.map((key) => ({ key, ...workloads[key] })),
     start,
     run: (cluster, { key }, round) => run(cluster, key, round === rounds, round === 1 ? firstWarmup : warmupSeconds),
   });
+}
+
+/** The queues stay declared. A cluster rests while the next ones work. */
+async function rest() {
+  const rows = [];
+  for (const key of keys) {
+    for (const subject of subjects) {
+      const cluster = await start(subject);
+      const largest = () => `${number(Math.max(...cluster.pids.map((pid) => readMemory(pid).anonKib)) / 1024)} MB`;
+      const row = [`**${key}** ${cluster.title}`, largest()];
+      await run(cluster, key, false, firstWarmup);
+      row.push(largest());
+      rows.push(
+        sleep(options.rest * 1000)
+          .then(() => [...row, largest()])
+          .finally(() => cluster.discard()),
+      );
+    }
+  }
+  const columns = ['private memory of the largest node', 'at the start', 'after the load', `${options.rest} s later`];
+  printReport([], markdownTable(columns, await Promise.all(rows)));
 }
 
 async function count() {
