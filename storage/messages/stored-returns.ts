@@ -12,7 +12,7 @@ import { isSealed, VALUE_HEADER_BYTES } from '../database/checksum.ts';
 import { type DamagePolicy, reportDamage } from '../database/damage.ts';
 import type { KeyValueDatabase, WriteBatch } from '../database/key-value.ts';
 import { Prefix, queueIdOf, rowKey, rowNumber } from '../database/message-keys.ts';
-import { readAll } from '../database/read-all.ts';
+import { decodeEach, readAll } from '../database/read-all.ts';
 import { VarintReader, VarintWriter, writtenValue } from '../database/varint.ts';
 import { RETURN_PAGE_POSITIONS, ReturnTable } from './return-table.ts';
 
@@ -74,7 +74,8 @@ export interface FoundReturns {
 export async function readReturns(kv: KeyValueDatabase, policy: DamagePolicy): Promise<FoundReturns> {
   const byQueue = new Map<number, StoredReturns>();
   const damagedKeys: Buffer[] = [];
-  for (const { key, value } of await readAll(kv, Buffer.from([Prefix.returns]), Buffer.from([Prefix.returns + 1]))) {
+  const pairs = await readAll(kv, Buffer.from([Prefix.returns]), Buffer.from([Prefix.returns + 1]));
+  await decodeEach(pairs, ({ key, value }) => {
     if (key.length === KEY_BYTES && isSealed(key, value)) {
       const queueId = queueIdOf(key);
       const table = byQueue.get(queueId) ?? new StoredReturns(queueId);
@@ -84,6 +85,6 @@ export async function readReturns(kv: KeyValueDatabase, policy: DamagePolicy): P
       reportDamage(policy, `message database: row ${key.toString('hex')} is damaged, so delivery counts are lost`);
       damagedKeys.push(key);
     }
-  }
+  });
   return { byQueue, damagedKeys };
 }

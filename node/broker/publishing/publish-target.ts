@@ -39,6 +39,8 @@ export class PublishTarget {
   heldBytes: number;
   /** The work of the publishes that were buffered for `WideFanout`. 0 if there are none. */
   waitingBytes: number;
+  /** See wide-fanout.ts. 0 unless the queue was found waiting for a node. */
+  withheldUntilMs: number;
   /** The buffered publishes, sorted by token. */
   readonly buffered: RingQueue<HeldPublish>;
 
@@ -55,6 +57,7 @@ export class PublishTarget {
     this.heldCount = 0;
     this.heldBytes = 0;
     this.waitingBytes = 0;
+    this.withheldUntilMs = 0;
     this.buffered = new RingQueue<HeldPublish>();
   }
 

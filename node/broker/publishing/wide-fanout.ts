@@ -7,6 +7,9 @@
  * A queue gets its messages in order, and in one batch, which costs little more than a single message. Every queue
  * stores its own copy of a body, so the unanswered copies are limited too. A queue that waits for another node, or is
  * very slow, does not count towards that limit (replication rule 65).
+ *
+ * Large copies for a queue that waits for another node stay here for some seconds. After a broken link or a failover,
+ * thousands of queues would otherwise get theirs in one step, which breaks the next link.
  */
 import type { Clock } from '../../../proto/base/clock.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
@@ -29,6 +32,10 @@ export const WAITING_BYTES_MAX = 64 * 1024 * 1024;
 const UNANSWERED_BYTES_MAX = 16 * 1024 * 1024;
 const UNANSWERED_MS_MAX = 2000;
 const CHECK_MS = 2;
+/** This much work of one queue waits here while the queue waits for a node, but at most for this time. */
+const WITHHELD_BYTES_MIN = 4096;
+const WITHHELD_MS_MAX = 5000;
+const WITHHELD_CHECK_MS = 20;
 
 export function isWide(queueCount: number, message: Message): boolean {
   return queueCount > AT_ONCE_COUNT_MAX || queueCount * workOf(message) > AT_ONCE_BYTES_MAX;
@@ -36,6 +43,15 @@ export function isWide(queueCount: number, message: Message): boolean {
 
 function workOf({ bodyBytes }: Message): number {
   return COPY_BYTES + Math.min(bodyBytes, BODY_BYTES_MAX);
+}
+
+function isWithheld(target: PublishTarget, nowMs: number): boolean {
+  if (target.destination.isGone || target.destination.queue.waitsForNodes !== true) {
+    target.withheldUntilMs = 0;
+    return false;
+  }
+  target.withheldUntilMs ||= Math.ceil(nowMs) + WITHHELD_MS_MAX;
+  return target.waitingBytes >= WITHHELD_BYTES_MIN && nowMs < target.withheldUntilMs;
 }
 
 export interface WideWriter {
@@ -107,17 +123,26 @@ export class WideFanout implements Flushable, DeadlineItem {
     const nowMs = this.clock.monotonicMs();
     this.forgetAnswered(nowMs);
     const isFull = this.unansweredBytes >= UNANSWERED_BYTES_MAX;
-    for (let bytes = isFull ? 0 : TURN_BYTES; bytes > 0 && !this.isIdle; ) bytes -= this.giveSlice(bytes, nowMs);
-    if (!this.isIdle && !isFull) this.turn.markDirty(this);
-    else if (this.unanswered.length > 0) this.deadlines.set(this, nowMs + (this.isIdle ? UNANSWERED_MS_MAX : CHECK_MS));
+    let done = 0;
+    for (let left = isFull ? 0 : this.publishers.length; left > 0 && done < TURN_BYTES; left--) {
+      done += this.giveSlice(TURN_BYTES - done, nowMs);
+    }
+    if (this.isIdle) {
+      if (this.unanswered.length > 0) this.deadlines.set(this, nowMs + UNANSWERED_MS_MAX);
+    } else if (done > 0) this.turn.markDirty(this);
+    else this.deadlines.set(this, nowMs + (isFull ? CHECK_MS : WITHHELD_CHECK_MS));
   }
 
   /** Serves the next publisher. Returns the work that was done. */
   private giveSlice(bytesMax: number, nowMs: number): number {
     const waiting = this.publishers.shift()!;
     let done = 0;
-    while (done < bytesMax && waiting.targets.length > 0) {
+    for (let left = waiting.targets.length; left > 0 && done < bytesMax; left--) {
       const target = waiting.targets.shift()!;
+      if (isWithheld(target, nowMs)) {
+        waiting.targets.push(target);
+        continue;
+      }
       const bytes = target.waitingBytes;
       target.waitingBytes = 0;
       waiting.bytes -= bytes;

@@ -95,6 +95,34 @@ test('the queues of a silent node do not keep a large message from the others', 
   assert.deepEqual([total(queues), sink.done], [COUNT, [[1, true]]]);
 });
 
+test('after a broken link, the queues of that node get their large copies a few at a time', async () => {
+  const { two, queues, sink, send, run } = await scene();
+  two.cut();
+  send('large'.padEnd(200_000));
+  run();
+  two.connect();
+  const far = queues.filter((_, i) => i % 2 === 1);
+  for (let i = 0; i < 50 && total(far) === 0; i++) two.pass(2);
+  assert.ok(total(far) > 0 && total(far) < 100, `${total(far)} queues have it`);
+  run();
+  assert.deepEqual([total(queues), sink.done], [COUNT, [[1, true]]]);
+});
+
+test('a request waits only five seconds for the large copies of a silent node, and not again', async () => {
+  const { two, publisher, send, run } = await scene();
+  two.cut();
+  const isWaitingAfter = (ms: number): boolean => {
+    run();
+    two.pass(ms);
+    run();
+    return publisher.whenGiven!() !== null;
+  };
+  send('large'.padEnd(200_000));
+  assert.deepEqual([isWaitingAfter(4000), isWaitingAfter(1000)], [true, false]);
+  send('large'.padEnd(200_000));
+  assert.equal(isWaitingAfter(0), false);
+});
+
 test('the messages of a publisher that has closed still arrive', async () => {
   const { queues, publisher, send, run } = await scene();
   send('last');
