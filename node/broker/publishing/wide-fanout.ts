@@ -29,7 +29,7 @@ const BATCH_BYTES = 8192;
 const TURN_BYTES = 2 * 1024 * 1024;
 /** A publisher is paused above this much buffered work, and resumes at half of it. */
 export const WAITING_BYTES_MAX = 64 * 1024 * 1024;
-const UNANSWERED_BYTES_MAX = 16 * 1024 * 1024;
+const UNANSWERED_BYTES_MAX = 6 * 1024 * 1024;
 const UNANSWERED_MS_MAX = 2000;
 const CHECK_MS = 2;
 /** This much work of one queue waits here while the queue waits for a node, but at most for this time. */
