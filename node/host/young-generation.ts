@@ -69,6 +69,14 @@ export class GrowthRule {
   }
 }
 
+/**
+ * Lets the young generation be collected while a full collection marks the heap, as in Node.js 20. V8 12 and 13 would
+ * finish the marking at once instead, which stops the event loop for about a millisecond for each MB of heap.
+ */
+export function overlapCollections(): void {
+  if (/^1[23]\./.test(process.versions.v8)) setFlagsFromString('--no-separate-gc-phases');
+}
+
 /** Sets the growth factor for the whole process. */
 export function setGrowthFactor(factor: number): void {
   setFlagsFromString(`--semi-space-growth-factor=${factor}`);
