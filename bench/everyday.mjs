@@ -10,7 +10,7 @@ import { root, WarrenNode } from './support/broker-node.mjs';
 import { clusterKinds } from './support/clusters.mjs';
 import { markdownTable, number } from './support/figures.mjs';
 import { LoadGenerator } from './support/load.mjs';
-import { readMemory } from './support/memory.mjs';
+import { readMemory, writtenBytesOf } from './support/memory.mjs';
 import * as option from './support/option-table.mjs';
 import { printReport, runSuite } from './support/suite.mjs';
 import { Workshop } from './support/workshop.mjs';
@@ -88,10 +88,6 @@ function diskBytesOf(path) {
   const status = statSync(path, { throwIfNoEntry: false });
   if (!status?.isDirectory()) return 512 * (status?.blocks ?? 0);
   return readdirSync(path).reduce((sum, name) => sum + diskBytesOf(join(path, name)), 0);
-}
-
-function writtenBytesOf(pid) {
-  return Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'latin1'))[1]);
 }
 
 function compare() {

@@ -31,15 +31,25 @@ let failedCount = 0;
 for (const scene of options.only) {
   const size = Math.round(scene.size * options.scale);
   const tenth = options.once ? new Map() : await play(scene, Math.ceil(size / 10));
-  for (const [name, { error, stepMs, waitMs, mb, seconds }] of await play(scene, size)) {
+  for (const [name, { error, stepMs, waitMs, mb, writtenMb, seconds }] of await play(scene, size)) {
     const growth = seconds / Math.max(SECONDS_MIN, tenth.get(name)?.seconds);
     const fault = error ?? tenth.get(name)?.error ?? faultOf(stepMs, growth);
     if (fault !== '') failedCount++;
-    const figures = [tenth.get(name)?.stepMs, stepMs, waitMs, mb].map((figure) => number(Math.round(figure)));
+    const figures = [tenth.get(name)?.stepMs, stepMs, waitMs, mb, writtenMb].map((figure) =>
+      number(Math.round(figure)),
+    );
     rows.push([`${scene.title}, ${number(size)}`, name, ...figures, number(seconds), number(growth), fault]);
   }
 }
-const columns = ['step at a tenth, ms', 'longest step, ms', 'bystander, ms', 'memory, MB', 'duration, s', 'growth'];
+const columns = [
+  'step at a tenth, ms',
+  'longest step, ms',
+  'bystander, ms',
+  'memory, MB',
+  'written, MB',
+  'duration, s',
+  'growth',
+];
 printReport([], markdownTable(['scene', 'operation', ...columns, 'fault'], rows));
 console.log(`${rows.length - failedCount} passed, ${failedCount} failed`);
 workshop.close();

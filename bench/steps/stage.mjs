@@ -1,6 +1,6 @@
 // A cluster of three nodes whose queues are mirrored on all of them, and the tools with which operations use it.
 // `measure` runs one operation beside a bystander. Out: the longest step of any node, the bystander's longest wait, the
-// duration, and the highest memory of a node.
+// duration, the highest memory of a node, and the bytes that all have written.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -8,7 +8,7 @@ import { connect } from 'amqplib';
 import { Client } from '../support/client.mjs';
 import { clusterKinds } from '../support/clusters.mjs';
 import * as frames from '../support/frames.mjs';
-import { readMemory } from '../support/memory.mjs';
+import { readMemory, writtenBytesOf } from '../support/memory.mjs';
 
 const probe = new URL('probe.mjs', import.meta.url).href;
 const pingMs = 20;
@@ -148,6 +148,8 @@ export class Stage {
       }
     })();
     const sinceMs = Date.now();
+    const written = () => new Map(this.cluster.pids.filter(isRunning).map((pid) => [pid, writtenBytesOf(pid)]));
+    const before = written();
     try {
       await Promise.race([operation(), watching]);
       result.seconds = (Date.now() - sinceMs) / 1000;
@@ -156,7 +158,8 @@ export class Stage {
       isOver = true;
       await watching.finally(() => bystander.connection.close());
     }
-    return { ...result, stepMs: this.#longestStep(sinceMs) };
+    const writtenMb = [...written()].reduce((sum, [pid, bytes]) => sum + bytes - (before.get(pid) ?? 0), 0) / 1e6;
+    return { ...result, writtenMb, stepMs: this.#longestStep(sinceMs) };
   }
 
   #longestStep(sinceMs) {

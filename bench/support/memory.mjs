@@ -30,3 +30,8 @@ export async function withPeakMemory(pid, work) {
     clearInterval(timer);
   }
 }
+
+/** Returns the bytes that a running process has written to disks. */
+export function writtenBytesOf(pid) {
+  return Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'latin1'))[1]);
+}

@@ -1,4 +1,5 @@
 /** Opens the ports of the parts of a node that are served over HTTP. Their routes are loaded with the first request. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ownDescriptorLimits } from '../../cluster/transport/peer/descriptors.ts';
 import { AuditLog } from '../admin/audit/audit.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
@@ -112,9 +113,13 @@ export class HttpServices {
   private async load(service: HttpService): Promise<RequestHandler> {
     const { config, log, metadata } = this.parts;
     const audit = new AuditLog(log);
+    // Each of these three parts takes tens of milliseconds, so other work runs between them.
     const { createRequestHandler } = await import('./http-server.ts');
+    await nextTurn();
+    const site = await service.load();
+    await nextTurn();
     return createRequestHandler({
-      ...(await service.load()),
+      ...site,
       operations: this.operations,
       login: this.login,
       bodyBytesMax: config.values.managementBodyBytesMax,
