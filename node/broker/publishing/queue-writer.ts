@@ -146,10 +146,16 @@ export class QueueWriter
     return target;
   }
 
-  /** Forgets the idle targets. There is one for each publisher and queue, and it keeps a deleted queue in memory. */
+  /**
+   * Forgets the idle targets. There is one for each publisher and queue, and it keeps a deleted queue in memory. One
+   * queue that ends with this node stays, because `waitingFor` needs it.
+   */
   clear(): boolean {
+    const ending = [...this.targets.values()].findLast(({ destination: { queue, isGone } }) => {
+      return !isGone && queue.waitsForNodes === undefined && queue.definition.owner !== null;
+    });
     for (const [id, target] of this.targets.entries()) {
-      target.isListed = !target.isIdle;
+      target.isListed = !target.isIdle || target === ending;
       if (!target.isListed) this.targets.delete(id);
     }
     this.lastQueue = this.lastTarget = this.pausedBy = null;

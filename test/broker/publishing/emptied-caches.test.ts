@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { garbageCollector } from '../../../node/base/garbage-collector.ts';
 import { Refusal } from '../../../node/broker/base/refusal.ts';
-import { PublishResult, type Route } from '../../../node/broker/front-end/session.ts';
+import { PublishResult, type Route, type Waiter } from '../../../node/broker/front-end/session.ts';
 import { PublishOutcome } from '../../../node/broker/queue/queue.ts';
 import { message } from '../support/messages.ts';
 import { Scene, tokensOf } from '../support/publishing-scene.ts';
@@ -105,5 +105,18 @@ test('an emptied route to many queues is stale, but still reaches all of them', 
   assert.deepEqual(
     queues.map(tokensOf),
     queues.map(() => [1]),
+  );
+});
+
+test('a node that is cut off still finds the publishers of its exclusive queues after the caches were emptied', async () => {
+  const scene = new Scene();
+  await scene.session.declareQueue({ ...queueRequest('own'), isExclusive: true });
+  scene.publish('', 'own');
+  scene.world.endTurns();
+  scene.world.broker.caches.clear();
+  const waiter = scene.publisher as unknown as { writer: Waiter };
+  assert.equal(
+    waiter.writer.waitingFor(({ definition }) => definition.name === 'own'),
+    0,
   );
 });
