@@ -121,9 +121,9 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'the deliveries that clients report include unanswered settles (rule 33)',
-    file: 'node/broker/proxy/remote-holder.js',
-    from: 'held.concat(unanswered)',
-    to: 'held',
+    file: 'node/broker/proxy/remote-holders.js',
+    from: 'this.settles.list(id, held, this.listRoom);',
+    to: '',
     by: { test: 'broker/peers/kept-deliveries.test.js' },
   },
   {
