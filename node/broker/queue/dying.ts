@@ -53,6 +53,8 @@ export class Dying implements DeadLetterSink, ContentWaiter {
    * while this node may have been replaced (rules 36 and 57). A lone leader does not wait for the commit (rule 64).
    */
   private uncommitted: QueuedMessage[] = [];
+  /** True if some of them may wait only for witnesses, whose return is reported up to a tick late. */
+  private awaitsWitnesses = false;
   /** Created at first use. */
   private revivals: Revivals | null = null;
   private readonly isReplicated: boolean;
@@ -138,8 +140,10 @@ export class Dying implements DeadLetterSink, ContentWaiter {
   }
 
   bury(item: QueuedMessage, reason: DeathReason, annotations: Buffer | null = null): void {
+    if (this.awaitsWitnesses) this.onStored();
     this.add(item, annotations);
     if (this.isReplicated && !(this.mayEnter(item) && this.isLeading)) {
+      this.awaitsWitnesses ||= !this.isLeading;
       this.reasons.set(item.position, reason);
       this.uncommitted.push(item);
     } else this.enter(item, reason);
@@ -152,7 +156,8 @@ export class Dying implements DeadLetterSink, ContentWaiter {
 
   /** Called when the log has stored a commit. */
   onStored(): void {
-    if (this.uncommitted.length === 0 || !this.isLeading) return;
+    this.awaitsWitnesses = this.uncommitted.length > 0 && !this.isLeading;
+    if (this.uncommitted.length === 0 || this.awaitsWitnesses) return;
     const items = this.uncommitted;
     this.uncommitted = [];
     const entering: QueuedMessage[] = [];
