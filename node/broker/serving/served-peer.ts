@@ -400,7 +400,11 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
       // A consumer that a conversion has cancelled subscribes again with its id, and that request does not wait.
       if (!wasIdle || this.holders.get(holderId)?.isSubscribed !== true) this.onRelease(queueId, holderId, cause);
     };
-    if (this.mustWait(queueId, again)) return;
+    if (this.mustWait(queueId, again)) {
+      // An earlier request may cause deliveries when the queue opens. Those without acknowledgement would be lost.
+      if (!wasIdle) this.onFlow(queueId, holderId, false);
+      return;
+    }
     holder?.returnKept();
     if (holder !== undefined) this.drop(holder, cause);
     this.leading(queueId)?.output.hurry(); // a client that has closed its channel expects its acks to be safe

@@ -19,7 +19,7 @@ import { type HeldMessage, QueueQuestion } from '../../../proto/peer/queue-frame
 import { onePath } from '../support/one-path.ts';
 
 const held = (...positions: number[]): HeldMessage[] => positions.map((position) => ({ epoch: 1, position }));
-const carrier = (): Carrier => onePath({ answers: { onReply: () => {} } });
+const carrier = (): Carrier => onePath({ isOpen: true, answers: { onReply: () => {} } });
 
 /** Queue 1, led here since epoch 2; node b has clients. */
 class Opening {
@@ -47,6 +47,7 @@ class Opening {
       },
       settle: note('settle'),
       get: note('get'),
+      setFlow: (holder: number, isOpen: boolean) => this.calls.push(`flow ${holder} ${isOpen}`),
       release: note('release'),
     } as unknown as LocalQueue;
     const log = {
@@ -78,10 +79,13 @@ class Opening {
     this.led.clientNodes.add(this.peer);
   }
 
+  get holder70(): ServedHolder {
+    return (this.peer as unknown as { holders: Map<number, ServedHolder> }).holders.get(70)!;
+  }
+
   /** Records a delivery to holder 70. */
   deliver(position: number): void {
-    const holders = (this.peer as unknown as { holders: Map<number, ServedHolder> }).holders;
-    holders.get(70)!.held.set(position, 2);
+    this.holder70.held.set(position, 2);
   }
 
   /** Completes the claims of all nodes, which starts the lookup in the log. */
@@ -110,6 +114,18 @@ test('the claims of a node that leaves before the queue opens are dropped', () =
   opening.peer.end();
   opening.gathered();
   assert.deepEqual(opening.calls, ['release 1', 'release 2', 'open']);
+});
+
+test('a consumer that is released while the queue opens is paused before an earlier request can cause deliveries', () => {
+  const opening = new Opening();
+  opening.peer.onAttach(1, 70, held());
+  opening.holder70.isFlowOpen = true;
+  opening.holder70.began();
+  opening.peer.onGet(9, 1, 71, false);
+  assert.deepEqual(opening.calls, []);
+  opening.peer.onRelease(1, 70);
+  opening.gathered();
+  assert.deepEqual(opening.calls.slice(0, 4), ['flow 1 false', 'open', 'get 2 9', 'release 1']);
 });
 
 test('many claims are compared in several steps, and a node that leaves meanwhile still loses its messages', () => {
