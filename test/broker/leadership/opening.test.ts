@@ -19,7 +19,7 @@ import { type HeldMessage, QueueQuestion } from '../../../proto/peer/queue-frame
 import { onePath } from '../support/one-path.ts';
 
 const held = (...positions: number[]): HeldMessage[] => positions.map((position) => ({ epoch: 1, position }));
-const carrier = (): Carrier => onePath({ isOpen: true, answers: { onReply: () => {} } });
+const carrier = (): Carrier => onePath({ answers: { onReply: () => {} } });
 
 /** Queue 1, led here since epoch 2; node b has clients. */
 class Opening {
