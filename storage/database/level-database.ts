@@ -77,7 +77,7 @@ export class LevelDatabase implements KeyValueDatabase {
   private isAdvancing = false;
   private isFlushing = false;
   private readonly sizes = new TableSizes(() => this.tables());
-  private readonly calls = new CallOrder();
+  private calls = new CallOrder();
   private readonly renewal: Renewal;
   /** Why a renewal has left the database closed. Every call reports it, until `reopen` succeeds. */
   private renewalFault: unknown = null;
@@ -278,6 +278,7 @@ export class LevelDatabase implements KeyValueDatabase {
   private async openAgain(): Promise<void> {
     this.spare = null;
     await this.level.close();
+    this.calls = new CallOrder(); // a call that was never answered must not hold up the next renewal
     await removeOrphans(this.path);
     await this.beforeReopening();
     await this.openClosed();
