@@ -94,7 +94,7 @@ const cases: readonly Case[] = [
   ['the owner of an exclusive queue may be closed after a minute', 'partition-75s', EXCLUSIVE, CLOSED, {}, []],
   ['it must outlast a short partition', 'partition-10s', EXCLUSIVE, CLOSED, {}, ['consumerClosed']],
   ['a transient message in transit may end with all nodes', 'restart-all', SILENT_LEADER, { lost: 2 }, {}, []],
-  ['only those of a few seconds may', 'restart-all', SILENT_LEADER, { lost: 5 }, {}, ['lost']],
+  ['a third one must not', 'restart-all', SILENT_LEADER, { lost: 3 }, {}, ['lost']],
   ['a shovel may wait for a majority', 'majority-loss', SHOVEL, { gap: 25 }, {}, []],
   ['it must not wait for one node', 'power-loss', SHOVEL, { gap: 25 }, {}, ['gap']],
   ['a receipt may wait, but no delivery', 'pause-20s', STOMP, { confirmWait: 20, gap: 20 }, {}, ['gap']],

@@ -90,13 +90,6 @@ export const differences: readonly Difference[] = [
     },
   },
   {
-    subject: 'transient messages while all nodes stop',
-    limitOf: ({ event, queue }, measure) => {
-      const isTransient = event.name === 'restart-all' && isQueue(queue) && queue.messages === 'transient';
-      return isTransient && measure === 'lost' ? 2 * IN_TRANSIT : 0;
-    },
-  },
-  {
     subject: 'a STOMP receipt while an earlier message waits for its queue',
     limitOf: ({ queue }, measure) => (isStompNeighbour(queue) && measure === 'confirmWait' ? SILENCE + WAIT_NOISE : 0),
   },
