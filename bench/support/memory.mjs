@@ -1,5 +1,5 @@
 // Reads the memory of a process from /proc/PID/status: RSS, and the part of RSS that is not mapped from files
-// (RssAnon), in KiB. The figures are null on other systems than Linux.
+// (RssAnon), in KiB. The figures are null on other systems than Linux. Also reads the bytes that it has written.
 import { readFileSync } from 'node:fs';
 
 export function readMemory(pid) {

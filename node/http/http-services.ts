@@ -113,7 +113,7 @@ export class HttpServices {
   private async load(service: HttpService): Promise<RequestHandler> {
     const { config, log, metadata } = this.parts;
     const audit = new AuditLog(log);
-    // Each of these three parts takes tens of milliseconds, so other work runs between them.
+    // Loading the server, loading the site and building the routes each take tens of milliseconds.
     const { createRequestHandler } = await import('./http-server.ts');
     await nextTurn();
     const site = await service.load();

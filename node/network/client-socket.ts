@@ -148,7 +148,7 @@ export class TcpClientSocket extends SocketTransport implements ClientSocket, Re
   }
 
   end(): void {
-    if (this.socket.writable) this.socket.end(); // otherwise Node.js builds an error, which nobody gets
+    if (this.socket.writable) this.socket.end(); // ending a closed socket would create a costly error
   }
 
   destroy(): void {

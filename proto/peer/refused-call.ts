@@ -65,7 +65,10 @@ export const REQUEST_LAYOUTS: CallLayouts = {
   [RequestType.lead]: ['request', 'queueId', 4],
 };
 
-/** The answers `published`, `settled` and `flow` cannot be skipped. Only a new link would repeat what waits for them. */
+/**
+ * A malformed `published`, `settled` or `flow` ends the link. If it were skipped, its publishes or settles would wait for
+ * ever, because they are sent again only on a new link.
+ */
 export const ANSWER_LAYOUTS: CallLayouts = {
   [AnswerType.deliveries]: ['holder', block],
   [AnswerType.reply]: ['request', block, gotEntry],

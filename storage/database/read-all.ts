@@ -32,7 +32,7 @@ export async function readAll(
   }
 }
 
-/** Decodes pairs over several turns, if their values are long. A byte can stand for a number. */
+/** Decodes pairs over several turns if their values are long. */
 export async function decodeEach(pairs: readonly KeyValue[], decode: (pair: KeyValue) => void): Promise<void> {
   let bytes = 0;
   for (const pair of pairs) {

@@ -316,7 +316,7 @@ export class RemotePeers implements PeerListener {
     leader.attach(carrier);
   }
 
-  /** Returns the function that logs a malformed call, and lets `side` end what it was about. The link stays. */
+  /** Returns the handler for malformed calls. It logs the call, and fails its publish, consumer or question. */
   private refuser(side: ServedPeer | RemotePeer, what: string): OnRefused {
     let quietUntilMs = Number.NEGATIVE_INFINITY;
     return (call, reason) => {
