@@ -63,13 +63,15 @@ async function start(options: NodeOptions, stops: Stops): Promise<RunningNode> {
   const frontEnds = stops.own(new FrontEnds(core.warnings, (watch) => contextOf(core, watch)));
   const node = { ...core, frontEnds, sharedCertificates: certificatesOnDemand(core) };
   const operations = adminOperations(node, stops);
+  // The hand-over follows the end of all clients and tasks. It can take seconds, and if all nodes stop, the transient
+  // messages that were confirmed meanwhile would be lost.
+  stops.add(node.handOver);
   await pluginHost.serve(node, operations, stops);
 
   await definitions.import(node.metadata, pluginHost.exchangeTypes, node.placement);
   await checkUsers(node, definitions);
   await openPorts(node, pluginHost, stops);
   const admin = adminEndpoint === null ? null : await openAdmin(node, adminEndpoint, operations, stops);
-  stops.add(node.handOver);
   if (node.health !== null) {
     const patienceMs = WITHDRAWAL_STALLS * config.values.clusterDiskStallMaxMs;
     const withdrawal = new Withdrawal(frontEnds, node.health, node.warnings, patienceMs);

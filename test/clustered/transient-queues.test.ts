@@ -1,5 +1,6 @@
 /** Mirrored queues that are not durable, on three real nodes with amqplib. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { test } from 'node:test';
 import type { ConfirmChannel, ConsumeMessage } from 'amqplib';
 import { eventually, waitFor } from '../support/wait-for.ts';
@@ -117,6 +118,20 @@ test('a policy mirrors queues that are not durable', async (context) => {
       await restart(i);
     }
     assert.ok((await take(channel, 'pair', BACKLOG.length)).every(([text], i) => text === BACKLOG[i]));
+  });
+
+  await context.test('a node that stops closes its clients first, however long its hand-over takes', async () => {
+    const [idle, channel] = [await channelOn(0), await channelOn(2)];
+    await idle.assertQueue('pair-two', TRANSIENT);
+    await untilMirrored(nodes[2]!, 'pair-two', 1);
+    await publish(channel, 'pair-two', bodies(3));
+    process.kill(nodes[1]!.pid, 'SIGSTOP');
+    const ended = end(0, 'SIGTERM');
+    await once(idle, 'close').finally(() => process.kill(nodes[1]!.pid, 'SIGCONT'));
+    await ended;
+    assert.doesNotMatch(cluster.said, /no other leader/);
+    assert.equal((await take(channel, 'pair-two', 3)).length, 3);
+    await restart(0);
   });
 
   await context.test('the queue ends when no replica has kept running', async () => {

@@ -49,7 +49,7 @@ export class WindDown {
 
   /** @param close closes the connections */
   async run(close: () => Promise<void>): Promise<void> {
-    // Messages that have waited for a hand-over are still delivered. If all nodes stop, the transient ones end with them.
+    // Messages that wait for their commit are still delivered. If all nodes stop, the transient ones end with them.
     const isCommitting = await this.barrier();
     const used = this.usedQueues();
     // An auto-delete queue ends with its consumers, and would lose the messages that arrive during the pause.

@@ -28,9 +28,10 @@ const READY_MS = 60_000;
 /** A cluster of real processes. `start` resolves with the nodes when all of them serve clients. */
 export class LocalCluster {
   readonly folder: string;
+  /** The output of the script, with the warnings of the nodes. */
+  said = '';
   private readonly options: readonly string[];
   private child: ChildProcess | null = null;
-  private said = '';
   private environment = process.env;
 
   /** @param program replaces `bin/warren` */
