@@ -5,6 +5,8 @@ import * as frames from '../support/frames.mjs';
 const small = Buffer.alloc(16);
 const large = Buffer.from(Array.from({ length: 100_000 }, () => Math.random() * 256));
 const burstCount = 100;
+/** Long enough for the other nodes to take over. */
+const pauseMs = 3000;
 
 export const crowdScenes = [
   { title: 'fanout', size: 5000, operations: fanout },
@@ -55,6 +57,11 @@ function fanout(stage, count) {
     'one message of 100 kB': () => toAll(stage, 1, large),
     [`${burstCount} small messages`]: () => toAll(stage, burstCount, small),
     'a transaction with 30 small messages': () => commitPublishes(stage, 30, { exchange: 'amq.fanout', body: small }),
+    'one message of 100 kB while two nodes pause in turn': async () => {
+      const pauses = stage.pause('leader', pauseMs).then(() => stage.pause('mirror', pauseMs));
+      await Promise.all([toAll(stage, 1, large), pauses]);
+      if (stage.broker === 'warren') await stage.untilInSync();
+    },
   };
 }
 

@@ -24,6 +24,7 @@ export class Stage {
   #closers = [];
 
   constructor(workshop, broker) {
+    this.broker = broker;
     this.cluster = new clusterKinds[broker](workshop, 3);
     this.folder = workshop.makeFolder('steps');
     this.cluster.settings = ['vm_memory_high_watermark.absolute=1600MiB']; // that of a container with 4 GiB
@@ -107,6 +108,14 @@ export class Stage {
     const pid = this.cluster.pids[this.roles[role]];
     process.kill(pid, signal);
     await this.until(() => !isRunning(pid), pingMs);
+  }
+
+  /** Suspends the node with this role for some time. */
+  async pause(role, ms) {
+    const pid = this.cluster.pids[this.roles[role]];
+    process.kill(pid, 'SIGSTOP');
+    await sleep(ms);
+    process.kill(pid, 'SIGCONT');
   }
 
   /** Starts the nodes that have ended, and waits until all replicas are complete. */
