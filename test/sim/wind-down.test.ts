@@ -44,15 +44,21 @@ async function windDown(life: Backlog, node: SimNode, close: () => void): Promis
   return endMs - sinceMs;
 }
 
-async function stop(life: Backlog, close: () => void): Promise<void> {
-  const { leader, world } = life;
+async function handOver({ world }: Backlog, leader: SimNode): Promise<void> {
   let isHandedOver = false;
   world.brokerOf(leader)!.driver.handOver(() => {
     isHandedOver = true;
   });
   while (!isHandedOver) await world.live(1);
   await world.live(50); // the controller steps down
+}
+
+/** @param isDrained whether the queues were handed over before, as by the hook of a pod */
+async function stop(life: Backlog, isDrained: boolean, close: () => void): Promise<void> {
+  const { leader } = life;
+  if (isDrained) await handOver(life, leader);
   await windDown(life, leader, close);
+  await handOver(life, leader);
   leader.kill();
 }
 
@@ -62,35 +68,36 @@ async function readAll(life: Backlog) {
   return reader;
 }
 
-for (const plan of [QUORUM, MIRRORED]) {
-  test(`a stop confirms every publish that a ${plan.type} queue has stored`, async () => {
+for (const [plan, isDrained] of [QUORUM, MIRRORED].flatMap((one) => [[one, false] as const, [one, true] as const])) {
+  const aStop = isDrained ? 'a stop after a drain' : 'a stop';
+  test(`${aStop} confirms every publish that a ${plan.type} queue has stored`, async () => {
     const life = await Backlog.begin(plan, 0);
     for (const node of life.nodes) node.diskDelayMs = 10;
     const client = publishOn(life, life.leader);
     await life.world.live(100);
-    await stop(life, () => {
+    await stop(life, isDrained, () => {
       client.isClosed = true;
     });
     assert.deepEqual([client.confirmed, (await readAll(life)).deliveries.length], [client.sent, client.sent]);
   });
 
-  test(`a stop neither pauses a publisher without confirms, nor loses its messages to a ${plan.type} queue`, async () => {
+  test(`${aStop} neither pauses a publisher without confirms, nor loses its messages to a ${plan.type} queue`, async () => {
     const life = await Backlog.begin(plan, 0);
     const client = publishOn(life, life.leader, { ignoresResults: true });
     await life.world.live(100);
-    await stop(life, () => {
+    await stop(life, isDrained, () => {
       client.isClosed = true;
     });
     assert.deepEqual([client.pauses, (await readAll(life)).deliveries.length], [0, client.sent]);
   });
 
-  test(`after a stop, a ${plan.type} queue repeats and marks nothing of a consumer that needs 20 ms`, async () => {
+  test(`after ${aStop}, a ${plan.type} queue repeats and marks nothing of a consumer that needs 20 ms`, async () => {
     const life = await Backlog.begin(plan, 500);
     const reader = life.reader(life.leader).consume(10);
     let isClosed = false;
     for (let ms = 0; ms < 2000; ms += 20) life.world.after(ms, () => void (isClosed || reader.settleAll()));
     await life.world.live(100);
-    await stop(life, () => {
+    await stop(life, isDrained, () => {
       isClosed = true;
       reader.close();
     });
