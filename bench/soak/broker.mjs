@@ -14,7 +14,7 @@ const clockEdgesMs = [2 ** 31, 2 ** 32, 2 ** 42];
 const ownSettings = [
   'vm_memory_high_watermark.absolute=512MiB', // a cache with too large a limit stops growing, but causes an alarm
   'cluster.node_timeout=30000', // the machine may be busy
-  'handshake_timeout=60000',
+  ...['handshake_timeout', 'mqtt.login_timeout', 'stomp.login_timeout'].map((key) => `${key}=60000`),
   'log.console.level=error', // each connection that is cut would cause a warning
 ];
 
