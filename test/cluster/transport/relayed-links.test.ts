@@ -108,6 +108,21 @@ test('a relayed link delivers frames in order on each channel', () => {
   assert.deepEqual(c.take(), [], 'the relay does not handle them');
 });
 
+test('the ids of relayed links wrap within one life of a node', () => {
+  const world = new World(2, 2, 2);
+  const [a, b] = world.nodes as [Member, Member];
+  Object.assign(a.network, { begun: 2 ** 20 - 2 });
+  for (let i = 0; i < 3; i++) {
+    world.cut(a, b);
+    b.take();
+    a.send(b, `round ${i}`);
+    world.run(50);
+    assert.deepEqual(b.take(), [`a ${b.network.linkOf(a.node.nodeId)}: round ${i}`]);
+    world.network.unblockAll();
+    world.run(500);
+  }
+});
+
 test('a direct link replaces the relayed one on both nodes, with a new number', () => {
   const { world, a, b } = relayed();
   const relayedLinks = [a.network.linkOf(b.node.nodeId), b.network.linkOf(a.node.nodeId)];
