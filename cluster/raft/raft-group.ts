@@ -323,6 +323,7 @@ export class RaftGroup implements Flushable {
       this.persistence.replace(snapshot, hardState, () => this.finishReady(ready, snapshot));
     } else if (ready.entries.length > 0 || ready.mustSync || commitsMembership(ready)) {
       const entries = ready.entries.map(toStoredEntry);
+      if (this.maySendFirst(ready)) for (const message of ready.messages.splice(0)) this.events.onMessage(message);
       if (this.isShortLived(ready)) this.writeBehind(ready, hardState, entries);
       else this.persistence.save(hardState, entries, true, () => this.finishReady(ready, null));
     } else {
@@ -334,6 +335,23 @@ export class RaftGroup implements Flushable {
   }
 
   /**
+   * Returns true if the messages of `ready` need not wait for its sync, so that a leader and its followers sync at the
+   * same time. The port counts the leader's copy of an entry at once. That is safe with several voters, because their
+   * answers wait in the FIFO until the sync has ended. A single voter would announce a commit that it can still lose.
+   *
+   * Source: Ongaro, "Consensus: Bridging Theory and Practice", section 10.2.1.
+   */
+  private maySendFirst(ready: Ready): boolean {
+    return this.isLeaderOnDisk && this.log.membership.voters.length > 1 && !commitsMembership(ready);
+  }
+
+  /** True if this node leads, and has synced the term in which it does. */
+  private get isLeaderOnDisk(): boolean {
+    const { lead, term } = this.node.raft;
+    return lead === this.nodeId && this.announcedLeader === lead && this.announcedTerm === term;
+  }
+
+  /**
    * Returns true if `ready` can be committed without waiting for the disk. This node must be the only member, its term
    * must be on disk, and all entries must be short-lived. A crash may lose these entries, but a crash also ends the
    * objects that they describe. The order of writes does not change.
@@ -341,10 +359,9 @@ export class RaftGroup implements Flushable {
   private isShortLived(ready: Ready): boolean {
     const { voters, learners } = this.log.membership;
     const isAlone = voters.length === 1 && learners.length === 0 && voters[0] === this.nodeId;
-    const isTermKnown = this.announcedLeader === this.nodeId && this.announcedTerm === this.node.raft.term;
     const isPlain = ready.messages.length === 0 && ready.entries.every(isNormal) && !commitsMembership(ready);
     const isRoom = this.unwrittenCount + ready.entries.length <= UNWRITTEN_ENTRIES_MAX;
-    return isAlone && isTermKnown && isPlain && isRoom && this.inputs.isRoundShortLived;
+    return isAlone && this.isLeaderOnDisk && isPlain && isRoom && this.inputs.isRoundShortLived;
   }
 
   private writeBehind(ready: Ready, hardState: HardStateText | null, entries: readonly RaftEntry[]): void {

@@ -250,6 +250,29 @@ test('a founder admits a second and third member, which then work without it', (
   assert.deepEqual([...a.faults, ...b.faults, ...c.faults], []);
 });
 
+for (const [role, isSentFirst] of [
+  ['voter', true],
+  ['learner', false],
+] as const) {
+  test(`an entry goes to a ${role} ${isSentFirst ? 'during' : 'after'} the leader's sync, and is committed after it`, () => {
+    const [a, b] = [new Member('a', new SimDisk(), { founds: true }), new Member('b', new SimDisk(), { founds: false })];
+    const members = new Map(Object.entries({ a, b }));
+    converse(members);
+    assert.equal(a.group.proposeMembership({ type: 'add-learner', nodeId: 'b' }), null);
+    converse(members);
+    if (role === 'voter') assert.equal(a.group.proposeMembership({ type: 'add-voter', nodeId: 'b' }), null);
+    converse(members);
+    const { lastIndex } = b.group.status;
+    a.store.isHeld = true;
+    a.propose('one');
+    converse(members);
+    assert.deepEqual([b.group.status.lastIndex > lastIndex, a.committed, b.committed], [isSentFirst, [], []]);
+    a.store.release();
+    converse(members);
+    assert.deepEqual([a.committed, b.committed], [['one'], ['one']]);
+  });
+}
+
 test('a leadership is handed over, and a removed member no longer takes part in the group', () => {
   const members = new Map([['a', new Member('a', new SimDisk(), { founds: true })]]);
   const a = members.get('a')!;
