@@ -238,6 +238,27 @@ test('a loop of basic.get waits for a commit only a few times', async () => {
   assert.ok(waitCount < 12, `${waitCount} of ${COUNT} have waited`);
 });
 
+test('a loop that consumes one message and cancels waits for a commit only a few times, and then marks exactly', async () => {
+  const life = await Backlog.begin(MIRRORED, COUNT + 50);
+  for (const node of life.nodes) node.diskDelayMs = 10;
+  let waitCount = 0;
+  for (let count = 1; count <= COUNT; count++) {
+    const reader = life.reader(life.leader).consume(1);
+    await life.world.live(1);
+    if (reader.deliveries.length === 0) waitCount++;
+    await life.until(() => reader.deliveries.length === 1);
+    reader.cancel();
+    await life.world.live(1);
+    if (reader.replies.length < 2) waitCount++;
+    await life.until(() => reader.replies.length === 2);
+    reader.settleAll();
+  }
+  assert.ok(waitCount < 12, `${waitCount} requests of ${COUNT} rounds have waited`);
+  await life.world.live(1200);
+  await kill(life);
+  assert.deepEqual(await markedOf(life, 50), []);
+});
+
 test('with ha-promote-on-failure always, a restart of all that loses transient messages does not mark the others', async () => {
   const life = await Backlog.begin({ ...MIRRORED, policy: { ...MIRRORS, 'ha-promote-on-failure': 'always' } }, 20);
   life.publish(5, life.leader, 0, 1);

@@ -104,7 +104,7 @@ export class Dispatcher implements BudgetWaiter {
   tryGet(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): boolean {
     const { lookAhead } = this.contents;
     if (this.queue.returning.isBusy || lookAhead?.isLeading === false) return false;
-    if (this.contents.waitingCount > 0) lookAhead?.onGet(this.context.clock.monotonicMs());
+    if (this.contents.waitingCount > 0) lookAhead?.onUse(this.context.clock.monotonicMs());
     const heldCount = this.unsettled.holder(holder)?.items.size ?? 0;
     if (!isAutoAck && !this.unsettled.budget.allows(heldCount)) {
       const text = `${heldCount} deliveries are not acknowledged, and the queue's node has no memory for more`;

@@ -270,6 +270,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     const consumer = this.scheduler.remove(holder);
     if (consumer !== null) {
       this.unsettled.endSubscription(holder);
+      this.contents.lookAhead?.onUse(this.context.clock.monotonicMs());
       this.afterConsumer();
     }
     this.lifetime.whenSettled(sink, () => sink.onQueueReply(this, token, { type: 'cancelled' }));

@@ -40,7 +40,10 @@ interface LookingQueue extends Queue {
 const PERIOD_MS = 100;
 /** The prefetch that is assumed for a consumer with a higher limit, or with none. */
 const PREFETCH_MAX = 256;
-/** A basic.get counts as a consumer for this long. So does the start of a leader, whose consumers are about to return. */
+/**
+ * A basic.get counts as a consumer for this long. So does a cancel, because some clients consume and cancel for each
+ * message, and the start of a leader, whose consumers are about to return.
+ */
 const LINGER_MS = 1000;
 const NEVER = Number.POSITIVE_INFINITY;
 
@@ -128,8 +131,8 @@ export class LookAhead implements PermitUser {
     this.queue.contents.log.barrier(barrier, 0);
   }
 
-  /** Called for a basic.get that may find a message. */
-  onGet(nowMs: number): void {
+  /** Called for a cancel, and for a basic.get that may find a message. */
+  onUse(nowMs: number): void {
     this.usedUntilMs = nowMs + LINGER_MS;
   }
 

@@ -46,6 +46,10 @@ export class Reader extends FakeConsumer {
     return this.ask((queue, sink, token) => queue.get(this.holder, false, sink, token));
   }
 
+  cancel(): this {
+    return this.ask((queue, sink, token) => queue.cancel(this.holder, sink, token));
+  }
+
   purge(): this {
     return this.ask((queue, sink, token) => queue.purge(sink, token));
   }
