@@ -24,6 +24,7 @@ const runs: Readonly<Record<string, readonly [words: string, result: RegExp]>> =
   'micro/stream-store.ts': ['20', /replay +[1-9]/],
   'mqtt.mjs': [`--on node --only ^qos1.1-to-1.64B$ ${warren}`, rate],
   'plugins/delayed.mjs': ['--count 5000 --samples 1', /median, p99 \| -?[\d.]+ ms/],
+  'requests.mjs': ['--brokers warren --rounds 1 --count 5 --warmup 0 --sync-ms 1', /confirm: median \| [1-9]/],
   'scale.mjs': ['--only queues --up-to 1 --seconds 1', /\| 1 \| [1-9]/],
   'sick-node.mjs': ['--only follower --settle 0.1 --seconds 1 --brokers warren', /follower.* \| [\d.]+ \([\d.,]+\)/],
   'soak.mjs': ['--minutes 0.02 --rate 0.2 --protocols', /passed.*lost 0, duplicated 0.*Published [1-9].*no findings/s],
