@@ -1,6 +1,7 @@
 /** An AMQP client on a FakeSocket. It sends methods and content, and decodes the broker's output. */
 
 import { amqp091 } from '../../../node/amqp091/protocol.ts';
+import type { Timers } from '../../../node/base/timers.ts';
 import { ConnectionRoom } from '../../../node/network/accept/connection-room.ts';
 import { FirstBytes } from '../../../node/network/accept/first-bytes.ts';
 import { HANDSHAKES_MAX, Handshakes } from '../../../node/network/accept/handshakes.ts';
@@ -15,6 +16,7 @@ import { methodFrame, writeBodyFrame, writeHeaderFrame } from '../../../proto/am
 import { decodeMethod } from '../../../proto/amqp091/method-codec.ts';
 import type { Method, MethodName } from '../../../proto/amqp091/methods.generated.ts';
 import { encodeProperties, type Properties } from '../../../proto/amqp091/properties.ts';
+import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import { FakeBroker, FakeSocket, FakeTimers, FakeTurns, fakeAccess } from './fakes.ts';
 
 export const PROTOCOL_HEADER = Buffer.from('AMQP\x00\x00\x09\x01', 'latin1');
@@ -56,6 +58,24 @@ export type Seen =
   | { readonly channel: number; readonly content: 'header' | 'body'; readonly bytes: Buffer }
   | { readonly channel: 0; readonly heartbeat: true };
 
+export function contextOf(broker: FrontEndContext['broker'], timers: Timers, turn: TurnQueue): FrontEndContext {
+  return {
+    broker,
+    access: fakeAccess,
+    timers,
+    buffers: new BufferPool(timers),
+    settings: defaultSettings,
+    product: { name: 'Warren', version: '0.1.0', platform: 'test', clusterName: () => 'c', clusterId: () => 'id' },
+    log: { info() {}, warning() {} },
+    handshakes: new Handshakes(HANDSHAKES_MAX, () => {}),
+    room: new ConnectionRoom({ descriptors: Infinity, connections: Infinity }, { giveUpOldest: () => false }, () => {}),
+    endings: new Endings(turn),
+    relay: { current: null },
+    inputTurn: new InputTurn(turn, broker.clock),
+    unfinished: new UnfinishedContents(() => unfinishedLimits(UNFINISHED_BYTES_MAX, 0, 0)),
+  };
+}
+
 export class TestClient {
   readonly timers = new FakeTimers();
   readonly turns = new FakeTurns();
@@ -70,23 +90,9 @@ export class TestClient {
   /** @param real replaces fakes of the context */
   constructor(settings: Partial<FrontEndSettings> = {}, real: Partial<FrontEndContext> = {}) {
     this.context = {
-      broker: this.broker,
-      access: fakeAccess,
-      timers: this.timers,
-      buffers: new BufferPool(this.timers),
+      ...contextOf(this.broker, this.timers, this.turns.turn),
       settings: { ...defaultSettings, ...settings },
-      product: { name: 'Warren', version: '0.1.0', platform: 'test', clusterName: () => 'c', clusterId: () => 'id' },
       log: { info: (text) => void this.log.push(text), warning: (text) => void this.log.push(text) },
-      handshakes: new Handshakes(HANDSHAKES_MAX, () => {}),
-      room: new ConnectionRoom(
-        { descriptors: Infinity, connections: Infinity },
-        { giveUpOldest: () => false },
-        () => {},
-      ),
-      endings: new Endings(this.turns.turn),
-      relay: { current: null },
-      inputTurn: new InputTurn(this.turns.turn, this.broker.clock),
-      unfinished: new UnfinishedContents(() => unfinishedLimits(UNFINISHED_BYTES_MAX, 0, 0)),
       ...real,
     };
     const { seen } = this;

@@ -96,7 +96,7 @@ export class BrokerPart implements NodePart {
       },
       turn,
       clock,
-      after: (ms, run) => machine.post(ms, run),
+      after: (ms, run) => machine.after(ms, run),
       liveness: member.liveness,
       health: member.health,
       pace: member.pace,
@@ -236,7 +236,7 @@ export class BrokerPart implements NodePart {
     this.alarmAtMs = atMs;
     const alarm = ++this.alarms;
     if (atMs === Number.POSITIVE_INFINITY) return;
-    this.process.machine.post(Math.max(1, atMs - this.process.clock.monotonicMs()), () => {
+    this.process.machine.after(Math.max(1, atMs - this.process.clock.monotonicMs()), () => {
       if (alarm === this.alarms) this.advance();
     });
   }

@@ -5,6 +5,7 @@
 import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import { isSealed } from '../../../storage/database/checksum.ts';
 import { PAUSE_MS, type Patience } from '../../../storage/database/commit-gathering.ts';
+import type { CommitMeters } from '../../../storage/database/database.ts';
 import type { CommitProgress } from '../../../storage/database/stall-watch.ts';
 import { LevelMessageStore } from '../../../storage/messages/level-message-store.ts';
 import { MemoryMessageStore } from '../../../storage/messages/memory-message-store.ts';
@@ -23,6 +24,8 @@ export interface SimStores {
   /** The fast store of the simulator. Null if the node uses the database format. */
   readonly quick: SimReplicas | null;
   readonly progress: CommitProgress;
+  /** Null for the fast store. */
+  readonly commits: CommitMeters | null;
   /**
    * Ends the process.
    * @param isRunningWritten whether the commit in progress reached the disk
@@ -81,6 +84,7 @@ export function openSimStores(
     replicas: quick,
     quick,
     progress: quick,
+    commits: null,
     crash: (isPowerLost, isRunningWritten) => quick.crash(isPowerLost, isRunningWritten),
     setFull: () => {},
   };
@@ -94,18 +98,19 @@ async function openLevel(process: Process, onFatal: (error: Error) => void): Pro
   const events = { onFatal, onNoSpace: () => {}, onSpaceBack: () => {} };
   const space = new SimSpace(process);
   const patience: Patience = {
-    pause: (run) => machine.post(PAUSE_MS, run),
+    pause: (run) => machine.after(PAUSE_MS, run),
     nowMs: () => process.clock.monotonicMs(),
   };
   const options = { ...DATABASE_OPTIONS, patience };
   const messages = await LevelMessageStore.open(database, turn, events, space, options);
   messages.dataVersion = FEATURE_LEVEL;
-  const replicas = await LevelReplicaStore.open(database, messages, (delayMs, run) => machine.post(delayMs, run));
+  const replicas = await LevelReplicaStore.open(database, messages, (delayMs, run) => machine.after(delayMs, run));
   return {
     messages,
     replicas,
     quick: null,
     progress: messages.database,
+    commits: messages.database,
     setFull: (isFull) => {
       database.failWrites(isFull ? noSpaceError() : null);
       space.setFull(isFull);

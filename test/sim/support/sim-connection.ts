@@ -23,7 +23,7 @@ export class SimConnection {
   readonly timers: Timers = {
     after: (delayMs, run) => {
       let isCancelled = false;
-      this.later(delayMs, () => isCancelled || run());
+      this.part.process.machine.after(delayMs, () => isCancelled || !this.isOpen || run());
       return {
         cancel: () => {
           isCancelled = true;

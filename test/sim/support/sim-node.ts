@@ -65,6 +65,8 @@ export class SimNode {
   disk = new SimDisk();
   nodeId: string;
   incarnation = 0;
+  /** The calls of `after`. */
+  timerCount = 0;
   isRunning = false;
   isPaused = false;
   /** Duration of a sync, in milliseconds. */
@@ -193,6 +195,12 @@ export class SimNode {
       if (this.isPaused) this.held.push(run);
       else run();
     });
+  }
+
+  /** Like `post`, for a timer that the broker sets. */
+  after(delayMs: number, run: () => void): void {
+    this.timerCount++;
+    this.post(delayMs, run);
   }
 
   private every(intervalMs: number, run: () => void, life: number): () => void {

@@ -1,0 +1,27 @@
+/** Measures what the broker's own code allocates in the heap, without the allocations of the simulator around it. */
+import type { HeapProfiler } from 'node:inspector';
+import { Session } from 'node:inspector/promises';
+
+/** A run allocates at least 50 MB, so the error of the sum is below 1 %. */
+const SAMPLE_BYTES = 2048;
+
+/** Returns the bytes by the function that has allocated them. Functions of Node.js count for their callers. */
+export async function allocationsOf(run: () => Promise<void>): Promise<ReadonlyMap<string, number>> {
+  const session = new Session();
+  session.connect();
+  const withGarbage = { includeObjectsCollectedByMajorGC: true, includeObjectsCollectedByMinorGC: true };
+  await session.post('HeapProfiler.startSampling', { samplingInterval: SAMPLE_BYTES, ...withGarbage });
+  await run();
+  const { profile } = await session.post('HeapProfiler.stopSampling');
+  session.disconnect();
+
+  const bytes = new Map<string, number>();
+  const add = ({ callFrame, selfSize, children }: HeapProfiler.SamplingHeapProfileNode, caller: string): void => {
+    const [, file] = /\/dist\/(.*)\.js$/.exec(callFrame.url) ?? [];
+    const owner = file === undefined ? caller : `${file} ${callFrame.functionName}`;
+    if (!owner.startsWith('test/')) bytes.set(owner, (bytes.get(owner) ?? 0) + selfSize);
+    for (const child of children) add(child, owner);
+  };
+  add(profile.head, 'test/');
+  return bytes;
+}
