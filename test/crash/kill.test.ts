@@ -26,6 +26,7 @@ const JITTER_MS_MAX = 12;
 const PERSISTENT = { deliveryMode: 2 };
 const PADDING = 'x'.repeat(2000);
 
+const isOracle = process.env['WARREN_ORACLE'] === '1';
 const broker = crashable();
 after(() => broker.remove());
 
@@ -79,6 +80,29 @@ test('persistent messages survive a kill, transient ones do not', async () => {
     404,
     "NOT_FOUND - no queue 'transient' in vhost '/'",
   );
+});
+
+test('purged messages stay gone after a kill that follows purge-ok', async (t) => {
+  // With this window, most messages are only on disk.
+  const small = crashable({ settings: isOracle ? {} : { 'warren.queue_window_bytes': '1MB' } });
+  t.after(() => small.remove());
+  await small.start();
+  for (const [queue, count, table] of [
+    ['in-memory', 100, {}],
+    ['on-disk', 10_000, {}],
+    ['quorum', 10_000, { 'x-queue-type': 'quorum' }],
+  ] as const) {
+    const channel = await (await connect(small.address)).openChannel();
+    await channel.declareQueue({ queue, durable: true, arguments: table });
+    await channel.call('confirm.select');
+    for (let i = 0; i < count; i++) channel.publish({ routingKey: queue, properties: PERSISTENT, body: PADDING });
+    await channel.expectAcks(count);
+    await channel.call('queue.purge', { queue });
+    await small.kill();
+    await small.start();
+    const later = await (await connect(small.address)).openChannel();
+    assert.equal((await later.inspect(queue)).messages, 0, queue);
+  }
 });
 
 async function declare(channel: RawChannel): Promise<void> {

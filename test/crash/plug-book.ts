@@ -2,8 +2,8 @@
  * The promises of a broker about one queue and its messages. They determine what the broker must, may and
  * must not have after a power failure.
  *
- * A confirm, commit-ok, declare-ok or delete-ok is a promise. A request without an answer may or may not have
- * taken effect. Acks have no answer, so an acked message may come back. Messages have increasing numbers.
+ * A confirm, commit-ok, declare-ok, purge-ok or delete-ok is a promise. A request without an answer may or may not
+ * have taken effect. Acks have no answer, so an acked message may come back. Messages have increasing numbers.
  */
 import assert from 'node:assert/strict';
 import type { TableObject } from '../support/raw-client/table.ts';
@@ -52,6 +52,11 @@ export class PlugBook {
   /** Call this when a purge or a deletion is sent. */
   emptying(): void {
     this.kept.clear();
+  }
+
+  /** Call this when a purge is answered. */
+  purged(): void {
+    this.forget();
   }
 
   /** Call this when a deletion is answered. A new queue of the same name must not contain the old messages. */

@@ -132,6 +132,8 @@ export function emptier(book: PlugBook, way: 'queue.purge' | 'queue.delete', onP
       if (way === 'queue.delete') book.existence = 'unknown';
       await channel.call(way, { queue: book.queue });
       if (way === 'queue.delete') book.deleted();
+      else book.purged();
+      onPromise();
     }
   };
 }

@@ -1,5 +1,5 @@
 /**
- * Goal: promises (confirm, commit-ok, declare-ok, bind-ok, delete-ok) survive a power failure, not only the
+ * Goal: promises (confirm, commit-ok, declare-ok, bind-ok, purge-ok, delete-ok) survive a power failure, not only the
  * end of the process. The broker must therefore have waited for the disk. It must not report the traces of a
  * power failure as damage.
  *

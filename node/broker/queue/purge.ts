@@ -1,6 +1,7 @@
 /**
  * Removes all ready and delayed messages of a queue. They leave it at once. Those that are only on disk are settled as
- * a range, and the others in slices, because there may be a million. The answer follows the last slice.
+ * a range, and the others in slices, because there may be a million. The answer follows the commit of the last slice,
+ * also if nothing was removed: an earlier purge may still be on its way, or another node may lead the queue.
  */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { Contents } from './contents.ts';
@@ -47,12 +48,12 @@ export function purge(queue: PurgedQueue, sink: QueueReplySink, token: number, l
   contents.persistentBytes -= onDisk.persistentBytes;
   contents.purged ??= new Purged(queue);
   contents.purged.add(inMemory);
+  // A deletion that overtakes the commit makes the purge just as final.
   const onQueueReply: QueueReplySink['onQueueReply'] = (_queue, _token, reply) =>
-    sink.onQueueReply(queue, token, reply.type === 'stored' ? purged : reply);
+    sink.onQueueReply(queue, token, reply.type === 'stored' || reply.type === 'gone' ? purged : reply);
   const answer = (): void => {
     if (contents.purged !== null) later(answer);
-    else if (queue.definition.replication === null) sink.onQueueReply(queue, token, purged);
-    else queue.barrier({ onQueueReply }, token); // only a commit shows that no other node leads
+    else queue.barrier({ onQueueReply }, token);
   };
   answer();
 }

@@ -159,6 +159,8 @@ test('get, counts and purge on a quorum queue wait until earlier publishes are c
   bench.turn();
   assert.deepEqual(types(), []);
   log.commit();
+  assert.deepEqual(types(), ['1 got', '2 counts']);
+  log.commit();
   assert.deepEqual(types(), ['1 got', '2 counts', '3 purged']);
   queue.get(7, true, replies, 4);
   assert.deepEqual(types().at(-1), '4 empty');

@@ -50,10 +50,7 @@ test('a pause suspends x-expires, but neither the TTL nor a length limit nor a p
   bench.advance(5000);
   assert.deepEqual([bench.queue.readyCount, bench.owner.requests.length], [0, 0]);
   bench.publish('4');
-  assert.deepEqual(
-    bench.ask((token) => bench.queue.purge(bench.replies, token)),
-    { type: 'purged', count: 1 },
-  );
+  assert.deepEqual(bench.purge(), { type: 'purged', count: 1 });
   pause(bench, false);
   bench.advance(999);
   assert.equal(bench.owner.requests.length, 0);

@@ -202,10 +202,7 @@ test('drop-head takes the oldest message, blocked or not, and a purge takes all'
   assert.equal(scene.answer('b1').answer('c1').got(), 'e1');
   scene.advance(70);
   assert.equal(scene.queue.status().oldestReadyMs, 70);
-  assert.deepEqual(
-    scene.ask((token) => scene.queue.purge(scene.replies, token)),
-    { type: 'purged', count: 2 },
-  );
+  assert.deepEqual(scene.purge(), { type: 'purged', count: 2 });
   scene.send('a5');
   assert.equal(scene.got(), '');
   assert.deepEqual([scene.queue.status().work?.blocked, scene.queue.status().work?.hotGroup?.blocked], [1, 1]);

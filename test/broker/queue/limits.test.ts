@@ -125,7 +125,7 @@ test('129: a message with expiration 0 expires before a get, a count or a purge 
   const counts = bench.ask((token) => bench.queue.counts(bench.replies, token));
   assert.equal(counts?.type === 'counts' && counts.counts.ready, 0);
   bench.publish('3', { expirationMs: 0 });
-  const purged = bench.ask((token) => bench.queue.purge(bench.replies, token));
+  const purged = bench.purge();
   assert.equal(purged?.type === 'purged' && purged.count, 0);
   assert.equal(bench.queue.counters.expired, 3);
 });

@@ -222,11 +222,12 @@ class Run {
   }
 
   private purge(): void {
-    const token = this.nextGet++;
-    this.bench.queue.purge(this.bench.replies, token);
+    // The answer follows the commit, which is a later step.
+    const onQueueReply = (_queue: unknown, _token: number, reply: unknown) =>
+      assert.deepEqual(reply, { type: 'purged', count });
+    this.bench.queue.purge({ onQueueReply }, 0);
     this.look();
-    const reply = this.bench.replies.replies.get(token);
-    assert.deepEqual(reply, { type: 'purged', count: this.model.count('ready') });
+    const count = this.model.count('ready');
     for (const item of this.model.items.values()) if (item.state === 'ready') item.state = 'gone';
   }
 

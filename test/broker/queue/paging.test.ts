@@ -61,7 +61,7 @@ for (const isPersistent of [true, false]) {
     const bench = new TestBench({ limits: { windowBytesMax: WINDOW } });
     fill(bench, 300, isPersistent);
     bench.get(bench.newHolder());
-    const reply = bench.ask((token) => bench.queue.purge(bench.replies, token));
+    const reply = bench.purge();
     assert.deepEqual(reply, { type: 'purged', count: 299 });
     bench.settle();
     const { ready, unsettled, persistent } = bench.queue.status();
@@ -101,7 +101,7 @@ test('a purge while the disk is being read answers a waiting get with empty', ()
   bench.restart();
   bench.turn();
   bench.get(bench.newHolder(), true);
-  bench.ask((token) => bench.queue.purge(bench.replies, token));
+  bench.purge();
   bench.settle();
   assert.deepEqual([...bench.replies.replies.values()].map((reply) => reply.type).sort(), ['empty', 'purged']);
   assert.equal(bench.queue.readyCount, 0);
@@ -264,7 +264,7 @@ test('requeued and paged messages can be delivered, requeued again and purged', 
   bench.advance(1000);
   bench.settle();
   assert.equal(bench.queue.readyCount, 400);
-  const reply = bench.ask((token) => bench.queue.purge(bench.replies, token));
+  const reply = bench.purge();
   assert.deepEqual(reply, { type: 'purged', count: 400 });
   bench.settle();
   assert.deepEqual(numbersOf(bench.drain()), []);

@@ -278,10 +278,7 @@ test('purge and if-empty include delayed messages', () => {
   const conditions = { ifEmpty: true, ifUnused: false };
   assert.equal(scene.ask((token) => scene.queue.remove(conditions, scene.replies, token))?.type, 'refused');
   scene.publish('d');
-  assert.deepEqual(
-    scene.ask((token) => scene.queue.purge(scene.replies, token)),
-    { type: 'purged', count: 4 },
-  );
+  assert.deepEqual(scene.purge(), { type: 'purged', count: 4 });
   scene.pass(500);
   assert.deepEqual([...scene.counts, scene.queue.status().persistent], [0, 0, 0, 0]);
   scene.restart();

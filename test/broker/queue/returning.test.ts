@@ -58,7 +58,7 @@ test('a get waits until all messages are requeued', () => {
 test('during requeueing, a purge includes the pending messages, a delete drops them, and a second release keeps the order', () => {
   const purged = held();
   purged.bench.queue.release(purged.holder);
-  const reply = purged.bench.ask((token) => purged.bench.queue.purge(purged.bench.replies, token));
+  const reply = purged.bench.purge();
   assert.deepEqual(reply, { type: 'purged', count: COUNT + 1 });
   purged.bench.settle();
   assert.equal(purged.bench.queue.readyCount + purged.bench.queue.unsettledCount, 0);

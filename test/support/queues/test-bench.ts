@@ -355,6 +355,14 @@ export class TestBench {
     return this.replies.replies.get(token) ?? null;
   }
 
+  /** Purges the queue, and returns the answer that follows the commit. */
+  purge(): QueueReply | null {
+    const token = this.nextToken++;
+    this.queue.purge(this.replies, token);
+    this.settle();
+    return this.replies.replies.get(token) ?? null;
+  }
+
   get(holder: number, isAutoAck = false): QueueReply | null {
     return this.ask((token) => this.queue.get(holder, isAutoAck, this.replies, token));
   }
