@@ -358,7 +358,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
 
   private wait(waiting: WaitingBarrier): void {
     this.barriers.push(waiting);
-    this.store.database.markDirty(this);
+    if (this.rangesInWork === 0) this.store.database.markDirty(this); // otherwise, the end of the range does
   }
 
   writeInto(batch: WriteBatch): void {
