@@ -5,6 +5,7 @@
 import type { IncomingMessage } from 'node:http';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type FastifyBaseLogger, type FastifyReply, type FastifyRequest, fastify, type HTTPMethods } from 'fastify';
+import { describeCall } from '../admin/audit/admin-audit.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
 import {
   type BrowserPolicy,
@@ -165,19 +166,25 @@ class Routes {
     const inQuery = route.takesLoginInQuery === true ? authorizationInQuery(request) : null;
     if (route.hasSideEffects === true && inQuery === null) checkOriginOfGet(options.browserPolicy, request);
     const user = route.tag === null ? NOBODY : await this.login(route, request, inQuery);
+    let action = lineOf(request);
     let answer: EncodedAnswer;
     try {
       if (route.tag !== null && route.tag !== 'any') checkTag(user, route.tag);
       await options.catchUp();
       const { vhost } = paramsOf(route, request);
       if (vhost !== undefined && route.takesAnyVhost !== true) this.checkVhost(route, user, vhost);
-      const run = (body: Buffer) => this.run(route, reply, user, body);
+      const run = (body: Buffer) => {
+        const asked = this.requestOf(route, reply, user, body);
+        if (isChange && route.auditedFields)
+          action = describeCall(action, route.auditedFields(asked, options.operations));
+        return this.run(route, request, asked);
+      };
       answer = await (isRead ? run(NO_BODY) : bodies.with(reply.raw, this.clientOf(request).options.requestMs, run));
     } catch (error) {
-      if (isChange) this.noteChange(request, user, answerOfError(error).status);
+      if (isChange) this.noteChange(request, user, action, answerOfError(error).status);
       throw error;
     }
-    if (isChange) this.noteChange(request, user, answer.status);
+    if (isChange) this.noteChange(request, user, action, answer.status);
     return this.send(answer, reply);
   }
 
@@ -202,12 +209,10 @@ class Routes {
     return this.send(await complete(answer, false), reply);
   }
 
-  private async run(route: Route, reply: FastifyReply, user: ApiUser, rawBody: Buffer): Promise<EncodedAnswer> {
+  private requestOf(route: Route, reply: FastifyReply, user: ApiUser, rawBody: Buffer): ApiRequest {
     const { request } = reply;
-    const { operations } = this.options;
     const client = this.clientOf(request);
-    const isCompressed = client.options.isCompressed && acceptsGzip(request.headers['accept-encoding']);
-    const asked: ApiRequest = {
+    return {
       params: paramsOf(route, request),
       query: queryOf(request),
       headers: request.headers,
@@ -218,7 +223,13 @@ class Routes {
       isHttps: isHttps(route, request),
       transport: () => client.transportOf(reply.raw),
     };
+  }
+
+  private async run(route: Route, request: FastifyRequest, asked: ApiRequest): Promise<EncodedAnswer> {
+    const { operations } = this.options;
+    const isCompressed = this.clientOf(request).options.isCompressed && acceptsGzip(request.headers['accept-encoding']);
     if (route.isShared === true) {
+      const { user } = asked;
       const key = JSON.stringify([user.name, user.tags, user.rightsKey, isCompressed, request.url, asked.params]);
       const generation = this.options.generation() + this.changes;
       try {
@@ -263,9 +274,9 @@ class Routes {
     }
   }
 
-  private noteChange(request: FastifyRequest, user: ApiUser, status: number): void {
+  private noteChange(request: FastifyRequest, user: ApiUser, action: string, status: number): void {
     this.changes++;
-    this.options.onChange(user.name, this.clientOf(request).address, lineOf(request), status);
+    this.options.onChange(user.name, this.clientOf(request).address, action, status);
   }
 }
 

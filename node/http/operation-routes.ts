@@ -3,7 +3,7 @@
  * the routes `/api/operations/:operation`. These find the route of the operation for each request.
  */
 import { whenDecided } from '../access/access.ts';
-import { coreOperations, genericOperations } from '../admin/declared/all.ts';
+import { auditedInput, coreOperations, genericOperations } from '../admin/declared/all.ts';
 import { callOperation } from '../admin/declared/call.ts';
 import type { CoreOperation } from '../admin/declared/declaration.ts';
 import { checkedInput, expected, inputOfTexts, vhostField } from '../admin/declared/input.ts';
@@ -12,7 +12,16 @@ import { Refusal } from '../broker/base/refusal.ts';
 import { checkPermission } from '../broker/publishing/permissions.ts';
 import type { Operation, OperationField } from '../plugin-api/operation.ts';
 import { checkTag } from './login.ts';
-import { ApiError, type BodyField, NO_CONTENT, notAuthorised, notFound, type Route, type UserTag } from './route.ts';
+import {
+  ApiError,
+  type ApiRequest,
+  type BodyField,
+  NO_CONTENT,
+  notAuthorised,
+  notFound,
+  type Route,
+  type UserTag,
+} from './route.ts';
 
 const BASE = '/api/operations';
 
@@ -45,8 +54,14 @@ function sharedRoute(method: 'GET' | 'POST', suffix: string): Route {
     path: `${BASE}/:operation${suffix}`,
     tag: 'management',
     summary: `Calls an operation that changes ${method === 'GET' ? 'nothing' : 'something'}. It may need a further tag.`,
+    auditedFields: (request, broker) => {
+      const operation = operationOf(request, broker);
+      if (operation === undefined) return {};
+      // The virtual host is in the path. One in the body is ignored.
+      return auditedInput(operation, { ...request.body, [vhostField(operation.fields) ?? '']: null });
+    },
     handle: (request, broker) => {
-      const operation = genericOperations(broker).find(({ name }) => name === request.params['operation']);
+      const operation = operationOf(request, broker);
       if (operation === undefined) throw notFound();
       const route = routeOf(operation);
       checkTag(request.user, route.tag);
@@ -56,6 +71,10 @@ function sharedRoute(method: 'GET' | 'POST', suffix: string): Route {
       throw new ApiError(400, 'bad_request', `expected ${route.method} ${route.path}`);
     },
   };
+}
+
+function operationOf({ params }: ApiRequest, broker: BrokerOperations): Operation | undefined {
+  return genericOperations(broker).find(({ name }) => name === params['operation']);
 }
 
 function routeOf(operation: Operation): Route & { readonly tag: UserTag } {

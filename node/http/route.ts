@@ -175,6 +175,8 @@ export interface Route {
   readonly hasSideEffects?: boolean;
   /** Changes no object although its method is not GET, so it is not written to the audit log. */
   readonly isUnaudited?: boolean;
+  /** Returns the fields of the body that the audit log shows after the path. */
+  auditedFields?(request: ApiRequest, operations: BrokerOperations): JsonObject;
   /** Identical requests of a user get the same answer for 1 to 5 s, unless something was changed. */
   readonly isShared?: boolean;
   /** With `isShared`: the answer is never older than the request, because clients come and go without such a change. */

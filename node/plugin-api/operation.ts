@@ -35,6 +35,8 @@ export interface OperationField {
   /** The range of an integer or a number. */
   readonly min?: number;
   readonly max?: number;
+  /** Writes the value to the audit log. Set it for the name of the changed object, and never for a secret. */
+  readonly isAudited?: boolean;
 }
 
 /** By name: lower-case words with underscores. */

@@ -12,7 +12,7 @@ const secretFields = /password|json/i;
 export function describeCall(method: string, request: Fields): string {
   const parts = [method];
   for (const [name, value] of Object.entries(request)) {
-    if (secretFields.test(name) || value === '' || value === 0 || value === false) continue;
+    if (secretFields.test(name) || value === null || value === '' || value === 0 || value === false) continue;
     if (Array.isArray(value) && value.length === 0) continue;
     parts.push(`${name}=${typeof value === 'string' ? hideSecretMembers(value) : JSON.stringify(value)}`);
   }

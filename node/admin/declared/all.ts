@@ -1,4 +1,5 @@
 /** All declared operations: those of the core, and those that plugins have added to a running broker. */
+import type { JsonObject } from '../../../proto/base/json.ts';
 import type { Operation } from '../../plugin-api/operation.ts';
 import type { BrokerOperations } from '../operations.ts';
 import { accessOperations } from './access.ts';
@@ -35,6 +36,16 @@ export const coreOperations: readonly CoreOperation[] = [
   listOperations,
   listTasks,
 ];
+
+/**
+ * Returns the part of an unchecked input that belongs into the audit log. Any field of a plugin may be a secret, so the
+ * plugin chooses them.
+ */
+export function auditedInput({ name, fields = {} }: Operation, given: JsonObject): JsonObject {
+  const isCore = coreOperations.some((operation) => operation.name === name);
+  const audited = Object.entries(fields).filter(([, field]) => isCore || field.isAudited || field.type === 'vhost');
+  return Object.fromEntries(audited.map(([key]) => [key, given[key] ?? null]));
+}
 
 /** Returns the operations that RunOperation and `/api/operations` offer. */
 export function genericOperations(broker: BrokerOperations): readonly Operation[] {

@@ -7,22 +7,19 @@ import { describeCall } from '../audit/admin-audit.ts';
 import { change, question } from '../method-kinds.ts';
 import type { AdminMethod, BrokerOperations } from '../operations.ts';
 import type { Preview, PreviewedObject } from '../previews/preview.ts';
-import { coreOperations, genericOperations } from './all.ts';
+import { auditedInput, coreOperations, genericOperations } from './all.ts';
 import { callOperation } from './call.ts';
 import type { CoreOperation } from './declaration.ts';
-import { checkedInput, jsonOf, vhostField } from './input.ts';
+import { checkedInput, jsonOf } from './input.ts';
 
 export const declaredMethods: Readonly<Record<string, AdminMethod>> = {
   ...Object.fromEntries(coreOperations.flatMap(ownMethods)),
   RunOperation: {
     kind: 'unary',
     isChange: true,
-    // As in the HTTP API, the other fields are not recorded, because any of them may be a secret.
     describe: (broker, request) => {
-      const { name, isChange, fields } = operationOf(broker, request);
-      const field = vhostField(fields);
-      const vhost = field === null ? '' : (givenOf(request)[field] ?? '');
-      return isChange ? describeCall(name, { vhost }) : null;
+      const operation = operationOf(broker, request);
+      return operation.isChange ? describeCall(operation.name, auditedInput(operation, givenOf(request))) : null;
     },
     handle: async (broker, request) => {
       const operation = operationOf(broker, request);

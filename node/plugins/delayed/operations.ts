@@ -9,7 +9,7 @@ const SEARCH_MS_MAX = 24_000;
 
 const EXCHANGE = {
   vhost: { type: 'vhost' },
-  exchange: { type: 'string', isRequired: true, summary: 'An exchange of the type x-delayed-message' },
+  exchange: { type: 'string', isRequired: true, isAudited: true, summary: 'An exchange of the type x-delayed-message' },
 } as const;
 const SEARCH = {
   ...EXCHANGE,
@@ -19,7 +19,7 @@ const SEARCH = {
   cursor: { type: 'string', summary: 'Continues after a listed message, or where a search has stopped' },
 } as const;
 const LIST = { ...SEARCH, limit: { type: 'integer', default: 100, min: 1, max: 1000 } } as const;
-const CANCEL = { ...SEARCH, all: { type: 'boolean', summary: 'Cancels all messages' } } as const;
+const CANCEL = { ...SEARCH, all: { type: 'boolean', isAudited: true, summary: 'Cancels all messages' } } as const;
 
 type Ask = <Answer>(request: Request) => Promise<Answer>;
 

@@ -80,7 +80,7 @@ function addOperations(host: Host): void {
     summary: 'Restarts a federation link',
     tag: 'administrator',
     isChange: true,
-    fields: { id: { type: 'string', isRequired: true, summary: 'The id in federation_status' } },
+    fields: { id: { type: 'string', isRequired: true, isAudited: true, summary: 'The id in federation_status' } },
     run: async ({ id }, call) => {
       const task = (await host.listTasks(KIND)).find(({ detail }) => detail?.['id'] === id);
       await host

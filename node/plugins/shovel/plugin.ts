@@ -116,7 +116,7 @@ function sourceOf(definitions: Definitions, parameter: Parameter, shovel: Shovel
 }
 
 function addOperations(host: ShovelHost): void {
-  const fields = { vhost: { type: 'vhost' }, name: { type: 'string', isRequired: true } } as const;
+  const fields = { vhost: { type: 'vhost' }, name: { type: 'string', isRequired: true, isAudited: true } } as const;
   const find = async (vhost: string, name: string): Promise<TaskReport | undefined> => {
     const named = (await host.listTasks(KIND)).filter((task) => task.name === name);
     return named.find((task) => task.vhost === vhost) ?? named.find((task) => task.vhost === STATIC);

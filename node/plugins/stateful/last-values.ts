@@ -8,7 +8,7 @@ export type LastValueRequest = ListRequest | { readonly type: 'delete'; readonly
 
 const EXCHANGE_FIELDS = {
   vhost: { type: 'vhost' },
-  exchange: { type: 'string', isRequired: true, summary: 'An exchange of type x-lvc' },
+  exchange: { type: 'string', isRequired: true, isAudited: true, summary: 'An exchange of type x-lvc' },
 } as const;
 
 export function addLastValueOperations(host: Pick<Host, 'operation' | 'askTask'>): void {

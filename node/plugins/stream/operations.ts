@@ -5,11 +5,11 @@ import type { StreamAdmin } from './operators/stream-admin.ts';
 export const QUESTION_SUBJECT = 'stream-clients';
 
 const vhost = { type: 'vhost' } as const;
-const name = { type: 'string', isRequired: true } as const;
+const name = { type: 'string', isRequired: true, isAudited: true } as const;
 const group = {
   vhost,
-  stream: { type: 'string', summary: 'The stream of the group. Required' },
-  reference: { type: 'string', summary: 'The name of the group. Required' },
+  stream: { type: 'string', isAudited: true, summary: 'The stream of the group. Required' },
+  reference: { type: 'string', isAudited: true, summary: 'The name of the group. Required' },
 } as const;
 const listing = { tag: 'monitoring', isChange: false } as const;
 const change = { tag: 'administrator', isChange: true } as const;

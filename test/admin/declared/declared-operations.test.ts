@@ -45,7 +45,7 @@ const ACT: Operation = {
   summary: 'Ends as it is told',
   tag: 'administrator',
   isChange: true,
-  fields: { result: { type: 'string', isRequired: true }, token: { type: 'string' } },
+  fields: { result: { type: 'string', isRequired: true, isAudited: true }, token: { type: 'string' } },
   run: (input, call) => RESULTS[String(input['result'])]?.(input, call),
 };
 
@@ -151,17 +151,35 @@ test('the HTTP API checks tag, virtual host and fields, and describes the operat
   assert.equal(paths['/api/operations/list_operations'].get.parameters.length, 1, 'it has no parameters of lists');
 });
 
-test('the audit log has the changes without their fields, and the log has the text of a fault', async (context) => {
+test('the audit log has only the chosen fields of a plugin, and the log has the text of a fault', async (context) => {
   const { api, control, logged } = await start(context);
   await control('echo q');
   await control('act fault --token hidden');
   await api.ok('POST', '/api/operations/act', { result: 'nothing', token: 'hidden' });
   const audit = logged.filter((line) => line.includes('audit'));
   assert.equal(audit.length, 2);
-  assert.match(audit[0]!, /\bact\b.*internal error/);
-  assert.match(audit[1]!, /POST \/api\/operations\/act/);
+  assert.match(audit[0]!, / act result=fault internal error$/);
+  assert.match(audit[1]!, / POST \/api\/operations\/act result=nothing ok$/);
   assert.match(logged.join(), /the operation act failed: planted secret/);
   assert.doesNotMatch(logged.join(), /hidden/);
+});
+
+test('the audit log names the object of an operation, also if it is refused', async (context) => {
+  const { api, control, logged } = await start(context);
+  await api.ok('PUT', '/api/queues/%2F/orders', {});
+  await control('pause_queue orders');
+  await api.ok('POST', '/api/operations/resume_queue/%2F', { queue: 'orders', vhost: 'ignored' });
+  await api.request('POST', '/api/operations/retry_delayed/%2F', { queue: 'gone', unknown: 'hidden' });
+  await control('disable_vhost_deletion_protection /');
+  await control('delete_super_stream invoices');
+  const actions = logged.filter((line) => line.includes('audit')).map((line) => line.replace(/^.*? (grpc|http) /, ''));
+  assert.deepEqual(actions.slice(1, -1), [
+    'pause_queue vhost=/ queue=orders ok',
+    'POST /api/operations/resume_queue/%2F queue=orders ok',
+    'POST /api/operations/retry_delayed/%2F queue=gone status 400',
+    'disable_vhost_deletion_protection name=/ ok',
+  ]);
+  assert.match(actions.at(-1)!, /^delete_super_stream vhost=\/ name=invoices /);
 });
 
 test('a call that does not end is refused after its time limit, and its signal is aborted', async (context) => {
