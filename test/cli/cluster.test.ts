@@ -47,10 +47,10 @@ Alarms
 
 Memory alarm on node rabbit@fake
 Free disk space alarm on node rabbit@fake
-voters missing: 1 of 2
 
 Warnings
 
+voters missing: 1 of 2
 Node: rabbit@fake, warning: the clock is late
 
 Network Partitions
@@ -72,7 +72,7 @@ Flag: old_rule, state: enabled
 test("cluster_status for machines has rabbitmqctl's keys", async () => {
   const { out } = await run(['cluster_status', '--formatter', 'json']);
   assert.deepEqual(JSON.parse(out), {
-    alarms: ['Memory alarm on node rabbit@fake', 'Free disk space alarm on node rabbit@fake', 'voters missing: 1 of 2'],
+    alarms: ['Memory alarm on node rabbit@fake', 'Free disk space alarm on node rabbit@fake'],
     cluster_name: 'fakes',
     disk_nodes: ['rabbit@fake', 'rabbit@down'],
     feature_flags: [
@@ -87,7 +87,7 @@ test("cluster_status for machines has rabbitmqctl's keys", async () => {
     partitions: {},
     ram_nodes: ['rabbit@mute'],
     running_nodes: ['rabbit@fake', 'rabbit@mute'],
-    warnings: { 'rabbit@fake': ['the clock is late'] },
+    warnings: { 'rabbit@fake': ['voters missing: 1 of 2', 'the clock is late'] },
     versions: {
       'rabbit@fake': {
         erlang_version: 'Node',

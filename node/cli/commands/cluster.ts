@@ -32,7 +32,7 @@ export const clusterCommands: readonly CliCommand[] = [
     usage: '[--timeout <timeout>]',
     summary: 'Displays all the nodes in the cluster grouped by node type, together with the currently running nodes',
     banner: (_args, _options, nodeName) => `Cluster status of node ${nodeName} ...`,
-    run: async ({ link, isJson, print, world }) => {
+    run: async ({ link, nodeName, isJson, print, world }) => {
       const status = await link.call('ClusterStatus', {});
       const members = messagesOf(status, 'members').map(memberOf);
       const clusterName = textField(status, 'clusterName');
@@ -42,7 +42,7 @@ export const clusterCommands: readonly CliCommand[] = [
       }));
       print(
         isJson
-          ? `${JSON.stringify(clusterJson(clusterName, members, flags))}\n`
+          ? `${JSON.stringify(clusterJson(clusterName, members, flags, nodeName))}\n`
           : clusterText(clusterName, members, flags, world.isTerminal),
       );
     },
@@ -147,11 +147,12 @@ const maintenanceOf = ({ isDrained }: Member): string => `${isDrained ? '' : 'no
 
 const namesOf = (members: readonly Member[]): readonly string[] => members.map(({ name }) => name);
 
-/** Returns the status with rabbitmqctl's JSON keys, plus Warren's version. */
+/** Returns the status with rabbitmqctl's JSON keys, plus Warren's version. @param asked the node whose view this is */
 function clusterJson(
   clusterName: string,
   members: readonly Member[],
   flags: readonly FeatureFlag[],
+  asked: string,
 ): Record<string, unknown> {
   const running = members.filter(({ isRunning }) => isRunning);
   const byName = (read: (member: Member, report: Fields) => unknown): Record<string, unknown> =>
@@ -180,7 +181,10 @@ function clusterJson(
     partitions: {},
     ram_nodes: namesOf(members.filter(({ isRam }) => isRam)),
     running_nodes: namesOf(running),
-    warnings: byName((_member, report) => textsOf(report, 'warnings')),
+    warnings: byName(({ name }, report) => [
+      ...(name === asked ? voterLines(members) : []),
+      ...textsOf(report, 'warnings'),
+    ]),
     versions: byName((_member, report) => ({
       erlang_version: textField(report, 'runtime'),
       rabbitmq_name: 'RabbitMQ',
@@ -221,7 +225,7 @@ function clusterText(
     ['Versions', versions],
     ['Maintenance status', running.map((member) => `Node: ${member.name}, status: ${maintenanceOf(member)}`)],
     ['Alarms', alarmLines(members)],
-    ['Warnings', warningLines(members)],
+    ['Warnings', [...voterLines(members), ...warningLines(members)]],
     ['Network Partitions', []],
     ['Listeners', listeners],
     ['Feature flags', flags.map(({ name, state }) => `Flag: ${name}, state: ${state}`)],
@@ -232,12 +236,15 @@ function clusterText(
   return shown.join('\n');
 }
 
-/** Returns the resource alarms of all nodes, followed by any alarm about missing voters (disc nodes). */
 function alarmLines(members: readonly Member[]): readonly string[] {
-  const ofNodes = members.flatMap(({ name, report }) => resourceAlarmLines(name, textsOf(report ?? {}, 'alarms')));
+  return members.flatMap(({ name, report }) => resourceAlarmLines(name, textsOf(report ?? {}, 'alarms')));
+}
+
+/** Returns the warning about missing voters (disc nodes), if any. Scripts search for this line. */
+function voterLines(members: readonly Member[]): readonly string[] {
   const voters = members.filter(({ isRam }) => !isRam);
   const missingCount = voters.filter(({ isRunning }) => !isRunning).length;
-  return missingCount === 0 ? ofNodes : [...ofNodes, votersMissingText(missingCount, voters.length)];
+  return missingCount === 0 ? [] : [votersMissingText(missingCount, voters.length)];
 }
 
 /** Returns each warning with the name of its node, because several nodes may report the same one. */
