@@ -24,6 +24,7 @@ import { Refusal } from '../../broker/base/refusal.ts';
 import type { DestinationType, ExchangeType } from '../../broker/exchange/exchange.ts';
 import { type ExchangeTypes, missingFeature } from '../../broker/exchange/registry.ts';
 import { checkQueueArguments, checkQueueEquivalent } from '../../broker/queue/arguments.ts';
+import { missingArgumentFeature } from '../../broker/queue/work-settings.ts';
 import { alternateOf, checkExchangeEquivalent } from '../../broker/sessions/declare/declare-exchange.ts';
 import { policyProblem, userProblem } from '../../broker/topology/definition-problems.ts';
 import { checkUserName, invalidPatternText } from '../access/user-operations.ts';
@@ -98,7 +99,7 @@ export function obstacleOf(command: Command, view: MetadataView, types: Exchange
       return type === null ? null : missingFeature(view, type);
     }
     case 'declare-queue':
-      return missingQueueFeature(view, command.queue.type);
+      return missingQueueFeature(view, command.queue.type) ?? missingArgumentFeature(view, command.queue.arguments);
     case 'declare-binding': {
       const { destinationKind, destination } = command.binding;
       return destinationKind === 'exchange' ? refusalOf(() => checkNotDefaultExchange(destination)) : null;

@@ -114,7 +114,7 @@ const FILTER_SIZE = 'x-stream-filter-size-bytes';
 /** Maximum message TTL: about 4,400 years, because a message's deadline has 48 bits on disk. */
 const MESSAGE_TTL_MS_MAX = 2 ** 47;
 
-/** `checkWorkArguments` checks these, because imports and clusters without their feature accept any value. */
+/** `checkWorkArguments` checks these, because imports accept any value, as earlier releases did. */
 const WORK_ARGUMENTS = [...WORK_KEYS].map(([key, { kind }]) => argument(`x-${key}`, key, kind, ALL, anything));
 
 /** In RabbitMQ's order, because the client gets the error for the first invalid argument. */

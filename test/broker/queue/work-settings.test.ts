@@ -13,7 +13,7 @@ import { effectiveSettings, type QueueSettings } from '../../../node/broker/queu
 import { silentLog } from '../../../node/logging/log.ts';
 import { policy } from '../../cluster/builders.ts';
 import { definitionOf, tableOf } from '../../support/queues/test-bench.ts';
-import { queueRequest, World } from '../support/world.ts';
+import { queueDefinition, queueRequest, World } from '../support/world.ts';
 
 type Values = Readonly<Record<string, number | string | boolean>>;
 
@@ -35,7 +35,12 @@ function worldAt(featureLevel: number) {
         () => 'ok',
         (error: Error) => error.message,
       );
-  return { world, declare };
+  /** Stores a queue as a release did that does not know its arguments. */
+  const declareFormerly = (name: string, values: Values): void => {
+    const queue = queueDefinition(name, { isDurable: true, arguments: tableOf(asArguments(values)) });
+    world.metadata.apply({ type: 'declare-queue', queue, nodeId: queue.leader, placement: null });
+  };
+  return { world, declare, declareFormerly };
 }
 
 test('policies, operator policies and arguments refuse a value with its key and what is expected', async () => {
@@ -139,12 +144,35 @@ test('a redeclaration may omit these arguments, but not change or add one', asyn
   }
 });
 
-test('below the feature, policies are refused, and arguments wait with a warning and never prevent a redeclaration', async () => {
-  const { world, declare } = worldAt(levelOf('work_queues') - 1);
+test('below its feature, an argument of a new queue is refused in a declaration and in an import', async () => {
+  for (const [feature, key, value] of [
+    ['work_queues', 'message-group-by', 'routing-key'],
+    ['work_queues', 'max-unacked', 2],
+    ['held_messages', 'delayed-retry-rejected', true],
+  ] as const) {
+    const { world, declare } = worldAt(levelOf(feature) - 1);
+    const values = { [key]: value };
+    const queue = definitionOf({}, asArguments(values));
+    const imported = () =>
+      obstacleOf(
+        { type: 'declare-queue', queue, nodeId: 'n', placement: null },
+        world.metadata.view,
+        new ExchangeTypes(),
+      );
+    const reason = `the argument x-${key} ${needsFeature(feature)}`;
+    assert.deepEqual([await declare('q', values), imported()], [`cannot declare queue 'q': ${reason}`, reason]);
+    world.metadata.apply({ type: 'raise-feature-level', level: levelOf(feature) });
+    assert.deepEqual([await declare('q', values), imported()], ['ok', null]);
+  }
+});
+
+test('below the feature, policies are refused, and stored arguments wait with a warning and never prevent a redeclaration', async () => {
+  const { world, declare, declareFormerly } = worldAt(levelOf('work_queues') - 1);
   const { metadata } = world;
   const warnings = new Warnings(silentLog);
   metadata.subscribe(new MetadataWarnings(metadata.view, world.exchangeTypes, warnings));
   const stored = { 'max-unacked': 2, 'delayed-retry-type': 'soon' };
+  declareFormerly('q', stored);
   assert.equal(await declare('q', stored), 'ok');
   const { queue } = world.broker.topology.vhosts.get('/')!.queues.get('q')!;
   const pause = { type: 'pause-queue', queue: { vhost: '/', name: 'q', id: queue.id }, isPaused: true } as const;
@@ -172,8 +200,8 @@ test('below the feature, policies are refused, and arguments wait with a warning
 });
 
 test('only queues that were declared before the feature may be redeclared with other values', async () => {
-  const { world, declare } = worldAt(levelOf('work_queues') - 1);
-  await declare('old', RETRY);
+  const { world, declare, declareFormerly } = worldAt(levelOf('work_queues') - 1);
+  declareFormerly('old', RETRY);
   world.metadata.apply({ type: 'raise-feature-level', level: FEATURE_LEVEL });
   await declare('new', RETRY);
   assert.equal(await declare('old', { 'delayed-retry-min': 9 }), 'ok');

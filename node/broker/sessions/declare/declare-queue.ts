@@ -25,6 +25,7 @@ import {
 } from '../../queue/arguments.ts';
 import type { LiveQueue } from '../../queue/live-queue.ts';
 import type { Queue } from '../../queue/queue.ts';
+import { missingArgumentFeature } from '../../queue/work-settings.ts';
 import type { Vhost } from '../../topology/vhost.ts';
 import { queueLimitProblem } from '../node-limits.ts';
 import { propose, type SessionContext, vhostOf } from '../session-context.ts';
@@ -258,7 +259,9 @@ function checkNew(
     checkPermission(identity, 'write', 'exchange', deadLetterExchange.v);
   }
   checkQueueArguments(name, vhost.name, type, propertiesOf(request), definition.arguments);
-  if (hasFeature(context.metadata.view, 'work_queues')) checkWorkArguments(name, vhost.name, definition.arguments);
+  const missing = missingArgumentFeature(context.metadata.view, definition.arguments);
+  if (missing !== null) throw preconditionFailed(`cannot declare queue '${name}': ${missing}`);
+  checkWorkArguments(name, vhost.name, definition.arguments);
   if (type === 'stream' && !hasFeature(context.metadata.view, 'stream_queue')) {
     throw preconditionFailed(`cannot declare stream '${name}': it ${needsFeature('stream_queue')}`);
   }
