@@ -81,10 +81,11 @@ function down({ member, members, copyCount, dependent, startCommand }: NodeState
   }
   if (spare < 0) return problem('node-down', text, evidence, 'Start the node.', [start]);
   const remaining = members.filter(({ name, kind }) => kind === 'disc' && name !== member.name);
+  const replicas = `It has replicas of ${count(copyCount, 'queue')}, whose messages are also on a running node.`;
   return warning(
     'node-down',
-    `${text} No queue depends on it.`,
-    [...evidence, `it has replicas of ${count(copyCount, 'queue')}`],
+    `${text} ${copyCount === 0 ? 'It has no queues.' : replicas}`,
+    evidence,
     'Start the node. If it will not return, remove it from the cluster.',
     [start, removeNode(member.name, copyCount, remaining.length)],
   );
