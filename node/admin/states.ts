@@ -26,6 +26,7 @@ const TONES = {
   'no consumers': 'warn',
   'no retention': 'warn',
   lagging: 'warn',
+  slow: 'warn',
   'replica down': 'warn',
   'not in sync': 'warn',
   // nodes

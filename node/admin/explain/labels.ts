@@ -8,6 +8,7 @@ type States = Readonly<Record<string, StateName>>;
 /** A problem or a warning about a state has the name of that state, as the lists show it. */
 const STATES: States = {
   blocked: 'blocked',
+  'confirms-waiting': 'stuck',
   'consumer-lag': 'lagging',
   'full-disk': 'disk alarm',
   'global-prefetch': 'stuck',

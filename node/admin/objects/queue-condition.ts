@@ -9,8 +9,10 @@ import type { ConsumerStatus, QueueStatus } from '../../broker/queue/queue.ts';
 import { queueProblem } from '../../broker/topology/definition-problems.ts';
 import type { State } from '../states.ts';
 import type { QueueRow } from './queue-row.ts';
-import { isMinority, unservedState } from './replica-rows.ts';
+import { awaitedReplicas, isMinority, unservedState } from './replica-rows.ts';
 
+/** A consumer whose deliveries are all younger than this is assumed to be working. */
+export const QUICK_MS = 5000;
 /** A consumer that has left a delivery unacknowledged for this long counts as slow. */
 export const SLOW_MS = 60_000;
 /** A queue is nearly full when it has reached this fraction of a limit. */
@@ -24,6 +26,7 @@ export function conditionOf(row: QueueRow): State | null {
   if (queueProblem(definition) !== null) return 'invalid';
   if (status === null || status.state === 'down') return unservedState(definition, replicas);
   if (replicas !== null && isMinority(replicas)) return 'minority';
+  if (awaitedReplicas(replicas?.rows ?? []).length > 0) return 'stuck';
   if (status.requeueLoop !== undefined) return 'requeue loop';
   if (definition.type === 'stream') {
     if (queue?.consumers().some(({ isActive, stream }) => isActive && (stream?.lag ?? 0) >= FAR_BEHIND))
@@ -32,15 +35,18 @@ export function conditionOf(row: QueueRow): State | null {
     const used = usedShare(row, status);
     if (used >= 1) return 'full';
     if (definition.isPaused) return 'paused';
-    if (status.ready > 0 && status.consumers > 0 && isStuck(status, queue?.consumers() ?? [])) return 'stuck';
+    if (isHeldUp(row, status, SLOW_MS)) return 'stuck';
     if (used >= NEARLY_FULL) return 'nearly full';
     if (status.work?.heldBy === 'set-aside') return 'held back';
     if (status.consumers === 0 && !isSubscriptionQueue(definition) && !isDelayQueue(row)) return 'no consumers';
   }
   if (definition.isPaused) return 'paused';
   if (status.state === 'flow') return 'flow';
-  if (replicas?.rows.some(({ isRunning }) => !isRunning)) return 'replica down';
-  if (replicas?.rows.some(({ isInSync }) => !isInSync)) return 'unsynchronised';
+  if (replicas?.rows.some(({ isRunning, isInSync }) => !isRunning || !isInSync)) {
+    // One node gives many queues these words. They must not hide a queue that is about to count as stuck.
+    if (definition.type !== 'stream' && isHeldUp(row, status, QUICK_MS)) return 'slow';
+    return replicas.rows.every(({ isRunning }) => isRunning) ? 'unsynchronised' : 'replica down';
+  }
   return definition.type === 'stream' && keepsAll(streamSettings(definition, row.policies.definition))
     ? 'no retention'
     : null;
@@ -68,19 +74,23 @@ export function acknowledged({ ack, deliverNoAck, getNoAck }: QueueCounters): nu
   return ack + deliverNoAck + getNoAck;
 }
 
-function isStuck({ work }: QueueStatus, consumers: readonly ConsumerStatus[]): boolean {
-  return work?.heldBy === 'max-unacked'
-    ? areAllSlow(consumers.map(({ oldestUnsettledMs }) => oldestUnsettledMs))
-    : consumers.every(isStalled);
+/** Returns true if messages are ready, and no consumer has been able to take one for this time. */
+function isHeldUp({ queue }: QueueRow, status: QueueStatus, forMs: number): boolean {
+  if (status.ready === 0 || status.consumers === 0) return false;
+  const consumers = queue?.consumers() ?? [];
+  if (status.work?.heldBy !== 'max-unacked') return consumers.every((consumer) => isStalled(consumer, forMs));
+  const oldestMs = consumers.map(({ oldestUnsettledMs }) => oldestUnsettledMs);
+  return areAllSlow(oldestMs, forMs);
 }
 
 /** @param oldestMs for each consumer, the age of its oldest unsettled delivery; null if it has none */
-export function areAllSlow(oldestMs: readonly (number | null)[]): boolean {
+export function areAllSlow(oldestMs: readonly (number | null)[], forMs = SLOW_MS): boolean {
   const ages = oldestMs.filter((ms) => ms !== null);
-  return ages.length > 0 && ages.every((ms) => ms >= SLOW_MS);
+  return ages.length > 0 && ages.every((ms) => ms >= forMs);
 }
 
-function isStalled({ isActive, isOpen, prefetch, unsettled, oldestUnsettledMs, noCreditMs }: ConsumerStatus): boolean {
+function isStalled(consumer: ConsumerStatus, forMs: number): boolean {
+  const { isActive, isOpen, prefetch, unsettled, oldestUnsettledMs, noCreditMs } = consumer;
   const isBlocked = !isOpen || (prefetch > 0 && unsettled >= prefetch);
-  return !isActive || (noCreditMs ?? 0) >= SLOW_MS || (isBlocked && (oldestUnsettledMs ?? 0) >= SLOW_MS);
+  return !isActive || (noCreditMs ?? 0) >= forMs || (isBlocked && (oldestUnsettledMs ?? 0) >= forMs);
 }

@@ -84,6 +84,14 @@ export function isMinority({ rows, minInSync, isShort }: QueueReplicas): boolean
   return isShort || members.filter(({ isRunning }) => isRunning).length < Math.min(minInSync, members.length);
 }
 
+/**
+ * Returns the members of the in-sync set whose nodes do not run. Confirms wait for them (rule 7). Without a majority
+ * of the nodes, they cannot leave the set, even if the queue has enough other replicas.
+ */
+export function awaitedReplicas(rows: readonly Pick<ReplicaRow, 'nodeName' | 'isInSync' | 'isRunning'>[]): string[] {
+  return rows.filter(({ isInSync, isRunning }) => isInSync && !isRunning).map(({ nodeName }) => nodeName);
+}
+
 /** Returns the state of a queue whose leader does not serve. A new leader may be waiting for a complete follower. */
 export function unservedState({ replication }: QueueDefinition, replicas: QueueReplicas | null): 'minority' | 'down' {
   return replication?.neededCount !== undefined && replicas !== null && isMinority(replicas) ? 'minority' : 'down';

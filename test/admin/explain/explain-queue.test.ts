@@ -273,6 +273,13 @@ const situations: readonly (readonly [
     "1 of 2 replicas of the queue is on a node that does not run: 'rabbit@b'.",
   ],
   [
+    'a replica in sync is on a node that does not run',
+    { replicas: [replica('rabbit@a', true, true), replica('rabbit@b', true, false)] },
+    'problem',
+    'confirms-waiting',
+    "The queue takes messages but does not confirm them: it waits for 'rabbit@b'.",
+  ],
+  [
     'a replica is filled',
     { replicas: [replica('rabbit@a', true, true), replica('rabbit@b', false, true)] },
     'warning',

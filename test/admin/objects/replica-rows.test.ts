@@ -111,16 +111,21 @@ test('the progress of a synchronisation is a number, also if an older leader rep
 test('the condition names the most serious problem of consumers and replicas', () => {
   const full = { isActive: true, isOpen: true, prefetch: 5, unsettled: 5, oldestUnsettledMs: 60_000 };
   const busy = { ...full, oldestUnsettledMs: 10 };
+  const slow = { ...full, oldestUnsettledMs: 5000 };
   for (const [replicas, consumers, expected] of [
     ['a b c', [full, busy], null],
     ['a b c', [{ ...full, unsettled: 4 }], null],
     ['a b c', [{ ...full, prefetch: 0, isOpen: false }], 'stuck'],
     ['a b c', [{ ...busy, noCreditMs: 59_999 }], null],
     ['a b c', [{ ...busy, noCreditMs: 60_000 }], 'stuck'],
-    ['a b c-', [full, { ...busy, isActive: false }], 'stuck'],
+    ['a b c-!', [full, { ...busy, isActive: false }], 'stuck'],
     ['a b- c-', [full], 'minority'],
     ['a b! c-', [busy], 'minority'],
-    ['a b c-', [busy], 'replica down'],
+    ['a b c-', [busy], 'stuck'], // confirms wait for c
+    ['a b c', [slow], null],
+    ['a b c-!', [slow], 'slow'],
+    ['a b c?', [slow], 'slow'],
+    ['a b c-!', [slow, busy], 'replica down'],
     ['a b c?', [busy], 'unsynchronised'],
   ] as const) {
     const row = rowOf({ replicas });

@@ -4,7 +4,7 @@
 
 import { isSubscriptionQueue } from '../../../../cluster/metadata/subscription-queue.ts';
 import { count, duration, names } from '../../../base/words.ts';
-import { SLOW_MS } from '../../objects/queue-condition.ts';
+import { QUICK_MS, SLOW_MS } from '../../objects/queue-condition.ts';
 import { unaffectedConsumers } from '../../vhosts/work-warnings.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 import { closeConnection } from '../fixes.ts';
@@ -12,8 +12,6 @@ import { sessionOffline } from './explain-session.ts';
 import { deliverableOf } from './explain-work.ts';
 import type { ConsumerState, QueueState } from './queue-state.ts';
 
-/** A consumer whose deliveries are all younger than this is assumed to be working. */
-const QUICK_MS = 5000;
 /** A warning is given when a delivery has reached this fraction of the consumer timeout. */
 const NEAR_TIMEOUT = 0.75;
 /** A warning is given if a consumer without a prefetch limit has more unacknowledged messages than this. */

@@ -5,6 +5,7 @@
 
 import { queueText } from '../../../../proto/base/resource-text.ts';
 import { count, names } from '../../../base/words.ts';
+import { awaitedReplicas } from '../../objects/replica-rows.ts';
 import { explainAlarms } from '../explain-alarms.ts';
 import { type Explanation, explanationOf, type Finding, problem, warning } from '../finding.ts';
 import { synchronise } from '../fixes.ts';
@@ -26,11 +27,12 @@ export function explainQueue(queue: QueueState): Explanation {
     definition(queue),
     queue.numbers === null && !isWaiting ? availability(queue) : null,
     ...missingCopies,
-    ...replicas(queue),
+    confirmsWaiting(queue),
     ...(retention === undefined
       ? [...explainWork(queue), ...explainConsumers(queue), ...explainLimits(queue), ...explainDrops(queue)]
       : explainStream(queue, retention)),
     throttled(queue),
+    ...replicas(queue),
     explainAlarms(queue.alarms),
     explainPermission(queue),
     retention === undefined ? totals(queue) : null,
@@ -72,6 +74,17 @@ export function availability({
       ? 'Another replica takes over within seconds if it has all messages. Otherwise, start the node.'
       : `Start the node. To survive the loss of a node, give the queue replicas with ${remedy}.`;
   return problem('leader-down', text, holders, advice);
+}
+
+function confirmsWaiting({ replicas: all, numbers }: QueueState): Finding | null {
+  const awaited = awaitedReplicas(all);
+  if (awaited.length === 0 || numbers === null || numbers.state === 'minority') return null;
+  return problem(
+    'confirms-waiting',
+    `The queue takes messages but does not confirm them: it waits for ${names(awaited)}.`,
+    all.map(describeReplica),
+    `Start ${names(awaited)}, or repair the network.`,
+  );
 }
 
 function replicas({ vhost, name, replicas: all, numbers, isSyncStopped }: QueueState): (Finding | null)[] {
