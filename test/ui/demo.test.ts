@@ -51,11 +51,24 @@ const problems = [
   },
 ];
 
+test('the list has the leader and the policy of each queue, and the stopped node does not hide the stuck one', async () => {
+  await open('#/queues');
+  const row = (hasText: string) => page.getByRole('row').filter({ hasText });
+  await row('orders.eu')
+    .getByText(/^(slow|stuck)$/)
+    .waitFor();
+  await row('orders.us').getByText('replica down').waitFor();
+  for (const name of [(await queue('orders.eu')).node, 'orders'])
+    await row('orders.eu').getByRole('link', { name, exact: true }).waitFor();
+  await open('#/queues/%2F/orders.eu');
+  await page.locator('.finding').first().getByText('20 of 20 messages unacknowledged').waitFor();
+});
+
 test('a monitoring user sees the problems and the start command, but no fix that needs another tag', async () => {
   await addUser(api, 'watcher', '', '', 'monitoring');
   const own = await newPage({ user: 'watcher', password: 'secret' });
   await open('#/', own);
-  await own.getByRole('listitem').getByText('No queue depends on it').getByRole('link').click();
+  await own.getByRole('listitem').getByText('It has replicas of 8 queues').getByRole('link').click();
   await own.getByText(/^kill -USR2 \d+$/).waitFor();
   assert.equal(await own.getByRole('button', { name: 'Remove from the cluster' }).count(), 0);
   await own.close();

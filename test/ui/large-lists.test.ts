@@ -29,7 +29,7 @@ test('one of 10,000 queues can be found and opened', async (context) => {
   const { channel } = await clientOf(context, nodes[1]);
   await publish(channel, 'q7777', bodies(30));
   await publish(channel, 'q9876', bodies(12));
-  const names = page.getByRole('table', { name: 'Queues' }).getByRole('link');
+  const names = page.getByRole('table', { name: 'Queues' }).getByRole('link', { name: /^q\d/ });
   const total = (text: string) => page.getByRole('row').filter({ hasText: 'Total' }).getByText(text, { exact: true });
 
   const [response] = await Promise.all([page.waitForResponse(/api\/queues\?.*sort=/), open('#/queues')]);

@@ -63,7 +63,7 @@ test('the list shows problems and totals, and purges and deletes several queues'
   await see(row('list-b'), 'full');
   await see(row('list-a'), 'no consumers');
   await see(row('Total'), '7');
-  await eventually(['list-b', 'list-a', 'list-c'], () => row('list-').getByRole('link').allTextContents());
+  await eventually(['list-b', 'list-a', 'list-c'], () => page.getByRole('link', { name: /^list-/ }).allTextContents());
   const counts = () => Promise.all(['list-a', 'list-b', 'list-c'].map((name) => read(name, 'messages')));
   for (const name of ['list-a', 'list-b']) await page.getByLabel(`Select ${name}`).check();
   await button('Purge…').click();

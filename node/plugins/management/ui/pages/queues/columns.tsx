@@ -36,7 +36,7 @@ export const queueColumns: readonly Column<Queue>[] = [
   { title: 'Name', sort: 'name', cell: ({ vhost, name }) => <Name text={name} href={href`queues/${vhost}/${name}`} /> },
   { title: 'Virtual host', sort: 'vhost', priority: 2, cell: ({ vhost }) => <Name text={vhost} /> },
   { title: 'Type', sort: 'type', priority: 3, cell: ({ type }) => type },
-  optional({ title: 'Node', sort: 'node', cell: ({ node }) => <Name text={node} href={nodeHref(node)} /> }),
+  { title: 'Node', sort: 'node', priority: 2, cell: ({ node }) => <Name text={node} href={nodeHref(node)} /> },
   optional({ title: 'Replicas', fields: ['replicas'], cell: replicasText }),
   optional({
     title: 'Features',
@@ -44,11 +44,12 @@ export const queueColumns: readonly Column<Queue>[] = [
     cell: (queue) => flagsOf(queue).join(', '),
   }),
   optional({ title: 'Arguments', fields: ['arguments'], cell: (queue) => <Pairs of={queue.arguments} /> }),
-  optional({
+  {
     title: 'Policy',
     sort: 'policy',
+    priority: 2,
     cell: ({ vhost, policy }) => policy && <PolicyLink vhost={vhost} name={policy} />,
-  }),
+  },
   optional({
     title: 'Operator policy',
     sort: 'operator_policy',
