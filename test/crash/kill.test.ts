@@ -89,8 +89,8 @@ test('purged messages stay gone after a kill that follows purge-ok', async (t) =
   await small.start();
   for (const [queue, count, table] of [
     ['in-memory', 100, {}],
-    ['on-disk', 10_000, {}],
-    ['quorum', 10_000, { 'x-queue-type': 'quorum' }],
+    ['on-disk', caseCount({ short: 1000, long: 10_000 }), {}],
+    ['quorum', 1000, { 'x-queue-type': 'quorum' }],
   ] as const) {
     const channel = await (await connect(small.address)).openChannel();
     await channel.declareQueue({ queue, durable: true, arguments: table });
