@@ -2,7 +2,7 @@
  * Maintains one warning about definitions that this node cannot use: an exchange of an unknown type, invalid queue
  * arguments, a binding without its queue. Earlier releases imported such definitions without a check. They do not
  * prevent a start. The warning ends when they are deleted or replaced, or when a plugin adds the type. A second
- * warning names the queues of earlier releases whose arguments wait for the feature `work_queues`.
+ * warning names the queues whose arguments wait for the feature `work_queues`.
  *
  * In: the metadata, once as a whole and then by its changes. Out: `Warnings`.
  */

@@ -6,7 +6,7 @@
  * unknown arguments.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
-import type { Tables } from '../../../cluster/metadata/features.ts';
+import { canBeHeld, type Tables } from '../../../cluster/metadata/features.ts';
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import { missingPolicyFeature } from '../../../cluster/metadata/policy-rules.ts';
 import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queue.ts';
@@ -62,9 +62,12 @@ export function workArguments(table: FieldTable): Values {
   return values;
 }
 
-/** Returns why the cluster cannot have a new queue with these arguments yet, or null. The rule is that of policies. */
+/**
+ * Returns why the cluster cannot have a new queue with these arguments yet, or null. The rule is that of policies, except
+ * in a new cluster: its first clients may come a moment before its features.
+ */
 export function missingArgumentFeature(tables: Tables, table: FieldTable): string | null {
-  const missing = missingPolicyFeature(tables, workArguments(table));
+  const missing = canBeHeld(tables) ? missingPolicyFeature(tables, workArguments(table)) : null;
   return missing === null ? null : `the argument x-${missing}`;
 }
 

@@ -1,7 +1,7 @@
 /** The keys of retries, groups and limits of deliveries: their checks, their precedence, and their feature. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FEATURE_LEVEL, levelOf, needsFeature } from '../../../cluster/metadata/features.ts';
+import { FEATURE_LEVEL, FIRST_FEATURE_LEVEL, levelOf, needsFeature } from '../../../cluster/metadata/features.ts';
 import { PolicyMatcher } from '../../../cluster/metadata/policy-match.ts';
 import { whatIsWrongWithPolicy } from '../../../cluster/metadata/policy-rules.ts';
 import { obstacleOf } from '../../../node/admin/definitions/checks.ts';
@@ -164,6 +164,10 @@ test('below its feature, an argument of a new queue is refused in a declaration 
     world.metadata.apply({ type: 'raise-feature-level', level: levelOf(feature) });
     assert.deepEqual([await declare('q', values), imported()], ['ok', null]);
   }
+});
+
+test('a new cluster accepts these arguments before it has enabled its features', async () => {
+  assert.equal(await worldAt(FIRST_FEATURE_LEVEL).declare('q', RETRY), 'ok');
 });
 
 test('below the feature, policies are refused, and stored arguments wait with a warning and never prevent a redeclaration', async () => {
