@@ -80,8 +80,8 @@ test(`backlogs in the spool survive ${ROUNDS} power failures`, { skip: whyNot },
  * the comparison with the promises finds a loss by itself.
  */
 const LIARS = [
-  ['messages', /confirmed messages are lost/, ['--accept-damage']],
-  ['journal', /confirmed messages are lost|are gone/, []],
+  ['messages', /confirmed messages are lost|messages came back/, ['--accept-damage']],
+  ['journal', /confirmed messages are lost|messages came back|are gone/, []],
   ['raft', /was declared and is lost|was deleted and came back|are gone|nothing starts without it/, []],
 ] as const;
 
