@@ -1,5 +1,5 @@
 /**
- * Goal: promises (confirm, commit-ok, declare-ok, bind-ok, delete-ok) survive a power failure, not only the
+ * Goal: promises (confirm, commit-ok, declare-ok, bind-ok, purge-ok, delete-ok) survive a power failure, not only the
  * end of the process. The broker must therefore have waited for the disk. It must not report the traces of a
  * power failure as damage.
  *
@@ -80,8 +80,8 @@ test(`backlogs in the spool survive ${ROUNDS} power failures`, { skip: whyNot },
  * the comparison with the promises finds a loss by itself.
  */
 const LIARS = [
-  ['messages', /confirmed messages are lost/, ['--accept-damage']],
-  ['journal', /confirmed messages are lost|are gone/, []],
+  ['messages', /confirmed messages are lost|messages came back/, ['--accept-damage']],
+  ['journal', /confirmed messages are lost|messages came back|are gone/, []],
   ['raft', /was declared and is lost|was deleted and came back|are gone|nothing starts without it/, []],
 ] as const;
 
