@@ -1,88 +1,103 @@
 /**
- * Selects the parts of a backup that grant access or set limits. A cluster that is in use keeps its own, because they may have
- * been withdrawn since the backup. The operator gets a list of the differences instead.
+ * Selects the parts of a backup that grant access, set limits or remove messages. It leaves out those that would undo a
+ * decision of the operator, and lists them instead:
  *
- * The definitions are imported in one batch. So an interrupted restore has either left a new cluster new, or added all users.
+ * - a rule that the cluster has had before (restore-history.ts), because it may have been withdrawn since the backup;
+ * - another value for a rule of a cluster that has queues;
+ * - a policy that could remove newer messages.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { type ParameterDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
+import {
+  type ParameterDefinition,
+  type PolicyDefinition,
+  type QueueDefinition,
+  rowKey,
+} from '../../../cluster/metadata/definitions.ts';
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { isObject } from '../../../proto/base/json.ts';
-import { names } from '../../base/words.ts';
+import { names, queueNames } from '../../base/words.ts';
+import type { NodeParts } from '../node-parts.ts';
 import { OPERATOR_POLICY, VHOST_LIMITS } from '../parameters/stored-parameters.ts';
 import { permissionJson, policyValue, topicPermissionJson } from '../records.ts';
 import { namedUserLimits, namedVhostLimits } from '../vhosts/limits.ts';
-import { clusterIdOf, type Header, type Row } from './header.ts';
+import type { Header, Row, SavedQueue } from './header.ts';
+import { GLOBAL, type RestoreHistory } from './restore-history.ts';
+import { dropsAlike, dropsMessages, forNodes, policyOf, queuesWith } from './saved-policies.ts';
 
 /** Number of differences that are listed, and the length of a value in them. All notes travel in one reply. */
 const DIFFERENCES_MAX = 1000;
 const VALUE_CHARS_MAX = 300;
 /** The names of the global parameters with which plugins admit clients to a vhost. */
 const LOGIN_PARAMETER = /vhost/;
-/** The keys of a policy that remove messages. */
-const DROPPING_KEY = /^(max-length(-bytes)?|max-age|message-ttl|expires|delivery-limit)$/;
+
+export interface AccessRequest {
+  /** The selected part of the backup, with only the queues that are restored. */
+  readonly header: Header;
+  readonly history: RestoreHistory;
+  /** True if the operator asks for all rules of the backup. */
+  readonly withAccess: boolean;
+  /** Resolves with true if the queue has messages, or cannot be counted. */
+  mayHaveMessages(queue: QueueDefinition): Promise<boolean>;
+}
 
 export class RestoredAccess {
+  /** One line for each vhost that is left without permissions, and for each policy that its saved queues lack. */
+  readonly problems: string[] = [];
+  readonly vhostsWithoutPermissions = new Set<string>();
+  private readonly parts: NodeParts;
   private readonly view: MetadataView;
-  private readonly header: Header;
-  private readonly withAccess: boolean;
-  /** True if the cluster keeps its access rules. It is decided once, before the restore adds queues. */
-  private readonly isKept: boolean;
-  /** The vhosts that have queues. */
-  private readonly usedVhosts = new Set<string>();
+  private readonly request: AccessRequest;
+  /** It is decided once, before the restore adds queues. */
+  private readonly hasQueues: boolean;
+  /** The queues that the backup lacks. The others have no newer messages, or the restore would have been refused. */
+  private readonly otherQueues: readonly QueueDefinition[];
+  private readonly vhostsWithOwnLimits = new Set<unknown>();
   private readonly differences: string[] = [];
   private readonly otherNotes: string[] = [];
 
-  /**
-   * @param header the selected part of the backup
-   * @param withAccess true if the operator asks for the access rules of the backup
-   * @param whole the header of the file
-   */
-  constructor(view: MetadataView, header: Header, withAccess: boolean, whole: Header) {
-    this.view = view;
-    this.header = header;
-    this.withAccess = withAccess;
-    for (const queue of view.rows('queues')) if (!isInternalQueue(queue)) this.usedVhosts.add(queue.vhost);
-    this.isKept = !withAccess && (this.usedVhosts.size > 0 || isRelated(view, whole));
+  constructor(parts: NodeParts, request: AccessRequest) {
+    this.parts = parts;
+    this.view = parts.metadata.view;
+    this.request = request;
+    const queues = [...this.view.rows('queues')].filter((queue) => !isInternalQueue(queue));
+    const saved = new Set(request.header.queues.map(({ vhost, name }) => rowKey(vhost, name)));
+    this.hasQueues = queues.length > 0;
+    this.otherQueues = queues.filter(({ vhost, name }) => !saved.has(rowKey(vhost, name)));
   }
 
   /** Returns the definitions that may be imported. Call it once. */
-  definitions(): Header['definitions'] {
-    const { definitions } = this.header;
-    const { vhosts = [], policies = [], parameters = [], global_parameters: globals = [] } = definitions;
-    const { permissions = [], topic_permissions: topics = [] } = definitions;
+  async definitions(): Promise<Header['definitions']> {
+    const { definitions } = this.request.header;
+    const { vhosts = [], global_parameters: globals = [] } = definitions;
     const users = this.users();
-    const saved = new Set(definitions['users']?.map(({ name }) => name));
-    const hasUser = ({ user }: Row): boolean => saved.has(user) || this.view.get('users', `${user}`) !== null;
-    const missing = new Set(permissions.filter((row) => !hasUser(row)).map(({ user }) => `${user}`));
-    if (missing.size > 0)
-      this.otherNotes.push(`permissions were left out for users that do not exist: ${names([...missing])}`);
     return {
       ...definitions,
       users,
-      permissions: permissions.filter((row) => hasUser(row) && this.takesPermission(row)),
-      topic_permissions: topics.filter((row) => hasUser(row) && this.takesTopicPermission(row)),
+      ...this.permissions(users),
       vhosts: vhosts.map((row) => this.vhost(row)),
-      policies: policies.filter((row) => this.takesPolicy(row)),
-      parameters: parameters.filter((row) => this.takesLimit(row)),
+      policies: await this.policies(),
+      parameters: await this.limits(),
       global_parameters: globals.filter((row) => this.takesGlobal(row)),
     };
   }
 
   /** Returns the parameters of plugins that may be set. A link has credentials, and the permissions of its author. */
   parameters(): readonly ParameterDefinition[] {
-    if (!this.isKept) return this.header.parameters;
+    const { header, history, withAccess } = this.request;
     const authorOf = ({ user, backend }: ParameterDefinition) => ({ author: user ?? null, backend });
-    for (const saved of this.header.parameters) {
-      const { component, vhost, name } = saved;
+    return header.parameters.filter((saved) => {
+      const { component, vhost, name, user } = saved;
       const present = this.view.get('parameters', rowKey(component, vhost, name));
+      // The login of the author may have been revoked, and a deleted vhost has no paused link that would show this.
+      const mayBeRevoked = Boolean(user) && !history.isNew(GLOBAL) && !this.view.get('users', `${user}`)?.passwordHash;
+      if (withAccess || (this.maySet(vhost, present) && !mayBeRevoked)) return true;
       const what = `${component} '${name}' in vhost '${vhost}'`;
       if (present !== null && !isDeepStrictEqual(saved.value, present.value))
         this.differences.push(`${what}: another value in the backup`); // it may have a password
-      else this.takes(what, authorOf(saved), present && authorOf(present));
-    }
-    return [];
+      else this.leaveOut(what, authorOf(saved), present && authorOf(present));
+      return false;
+    });
   }
 
   notes(): readonly string[] {
@@ -94,28 +109,62 @@ export class RestoredAccess {
     return [...otherNotes, [title, ...lines].join('\n  ')];
   }
 
-  /** Returns whether an item of the backup is restored, and records the difference if not. @param present null if missing */
-  private takes(what: string, saved: unknown, present: unknown): boolean {
-    if (!this.isKept) return true;
-    const text = (value: unknown) => (value === null ? 'none' : JSON.stringify(value).slice(0, VALUE_CHARS_MAX));
-    if (!isDeepStrictEqual(saved, present))
-      this.differences.push(`${what}: ${text(saved)} in the backup, ${text(present)} here`);
+  /** @param present the value of the rule in this cluster, or null */
+  private maySet(scope: string, present: unknown): boolean {
+    const { history, withAccess } = this.request;
+    return withAccess || (history.isNew(scope) && (present === null || !this.hasQueues));
+  }
+
+  /** Returns whether a rule of the backup is restored, and records the difference if not. */
+  private takes(scope: string, what: string, saved: unknown, present: unknown): boolean {
+    if (this.maySet(scope, present)) return true;
+    this.leaveOut(what, saved, present);
     return false;
+  }
+
+  private leaveOut(what: string, saved: unknown, present: unknown): void {
+    if (!isDeepStrictEqual(saved, present))
+      this.differences.push(`${what}: ${textOf(saved)} in the backup, ${textOf(present)} here`);
   }
 
   /** Existing users never change, so that the operator of this cluster is not locked out. */
   private users(): readonly Row[] {
+    const { header, withAccess } = this.request;
     const others: string[] = [];
-    const added = (this.header.definitions['users'] ?? []).filter(({ name, password_hash: hash, tags, limits }) => {
+    const added = (header.definitions['users'] ?? []).filter(({ name, password_hash: hash, tags, limits }) => {
       const present = this.view.get('users', `${name}`);
-      if (present === null) return this.takes(`user '${name}'`, { tags, limits }, null);
+      if (present === null) return this.takes(GLOBAL, `user '${name}'`, { tags, limits }, null);
       if (!isDeepStrictEqual([hash, tags, limits], [present.passwordHash, present.tags, namedUserLimits(present)]))
         others.push(present.name);
       return false;
     });
     if (others.length > 0)
       this.otherNotes.push(`existing users keep their passwords, tags and limits: ${names(others, DIFFERENCES_MAX)}`);
+    const addedNames = added.map(({ name }) => `${name}`);
+    if (added.length > 0 && this.hasQueues && !withAccess)
+      this.otherNotes.push(`a cluster that already has queues gets these users: ${names(addedNames, DIFFERENCES_MAX)}`);
     return added;
+  }
+
+  private permissions(addedUsers: readonly Row[]): Header['definitions'] {
+    const { users = [], permissions = [], topic_permissions: topics = [] } = this.request.header.definitions;
+    const existsOrIsIn = (rows: readonly Row[]) => {
+      const listed = new Set(rows.map(({ name }) => name));
+      return ({ user }: Row): boolean => listed.has(user) || this.view.get('users', `${user}`) !== null;
+    };
+    const [isKnown, willExist] = [existsOrIsIn(users), existsOrIsIn(addedUsers)];
+    const missing = new Set(permissions.filter((row) => !isKnown(row)).map(({ user }) => `${user}`));
+    if (missing.size > 0)
+      this.otherNotes.push(`permissions were left out for users that do not exist: ${names([...missing])}`);
+    const taken = permissions.filter((row) => isKnown(row) && this.takesPermission(row) && willExist(row));
+    const open = new Set<unknown>([...taken, ...this.view.rows('permissions')].map(({ vhost }) => vhost));
+    for (const { vhost } of permissions) if (!open.has(vhost)) this.vhostsWithoutPermissions.add(`${vhost}`);
+    for (const vhost of this.vhostsWithoutPermissions)
+      this.problems.push(`left out: all permissions of vhost '${vhost}', so it admits none of its users`);
+    return {
+      permissions: taken,
+      topic_permissions: topics.filter((row) => isKnown(row) && this.takesTopicPermission(row) && willExist(row)),
+    };
   }
 
   private takesPermission(row: Row): boolean {
@@ -131,57 +180,106 @@ export class RestoredAccess {
     return this.takesPatterns(what, row, present && topicPermissionJson(present));
   }
 
-  /** A new cluster gets the missing permissions. Only the operator's request replaces one. */
+  /** Only the operator's request replaces a permission. */
   private takesPatterns(what: string, saved: Row, present: Row | null): boolean {
     const patterns = ({ configure, write, read }: Row) => ({ configure, write, read });
-    return this.takes(what, patterns(saved), present && patterns(present)) && (present === null || this.withAccess);
+    const isTaken = this.takes(`${saved['vhost']}`, what, patterns(saved), present && patterns(present));
+    return isTaken && (present === null || this.request.withAccess);
   }
 
-  /** An existing vhost keeps its limits, and its protection from deletion. */
+  /** Decides on the limits of an existing vhost, and on its protection from deletion. */
   private vhost(row: Row): Row {
     const present = this.view.get('vhosts', `${row['name']}`);
-    if (present === null || !this.isKept) return row;
+    if (present === null) return row;
+    const { name } = present;
     const limits = namedVhostLimits(present);
     const saved = Array.isArray(row['limits']) ? row['limits'].map(({ name, value }) => [name, value]) : [];
-    this.takes(`limits of vhost '${present.name}'`, Object.fromEntries(saved), limits);
-    const kept = { ...row, limits: Object.entries(limits).map(([name, value]) => ({ name, value })) };
+    let chosen = row;
+    if (!this.maySet(name, Object.keys(limits).length === 0 ? null : limits)) {
+      this.leaveOut(`limits of vhost '${name}'`, Object.fromEntries(saved), limits);
+      this.vhostsWithOwnLimits.add(name);
+      chosen = { ...row, limits: Object.entries(limits).map(([name, value]) => ({ name, value })) };
+    }
     const { metadata, protected_from_deletion: wasProtected } = row;
-    if (present.isProtected !== true || wasProtected !== false || !isObject(metadata)) return kept;
-    this.takes(`protection from deletion of vhost '${present.name}'`, false, true);
-    return { ...kept, metadata: { ...metadata, protected_from_deletion: true } };
+    if (present.isProtected !== true || wasProtected !== false || !isObject(metadata)) return chosen;
+    if (this.takes(name, `protection from deletion of vhost '${name}'`, false, true)) return chosen;
+    return { ...chosen, metadata: { ...metadata, protected_from_deletion: true } };
   }
 
-  /** Decides on vhost limits and operator policies. Those of a missing vhost come back with it. */
-  private takesLimit({ component, vhost, name, value }: Row): boolean {
-    if (this.view.get('vhosts', `${vhost}`) === null) return true;
-    if (component !== OPERATOR_POLICY) return component !== VHOST_LIMITS || !this.isKept; // `vhost` lists the difference
-    const present = this.view.get('operatorPolicies', rowKey(`${vhost}`, `${name}`));
-    return this.takes(`operator policy '${name}' in vhost '${vhost}'`, value, present && policyValue(present));
+  /** Decides on vhost limits and operator policies. Call it after `vhost`. */
+  private async limits(): Promise<readonly Row[]> {
+    const taken: Row[] = [];
+    for (const row of this.request.header.definitions['parameters'] ?? []) {
+      const isTaken =
+        row['component'] === OPERATOR_POLICY
+          ? await this.takesOperatorPolicy(row)
+          : row['component'] !== VHOST_LIMITS || !this.vhostsWithOwnLimits.has(row['vhost']);
+      if (isTaken) taken.push(row);
+    }
+    return taken;
   }
 
-  /** An earlier policy could remove the messages that have arrived since the backup. */
-  private takesPolicy({ vhost, name, pattern, definition, priority, 'apply-to': applyTo }: Row): boolean {
-    const present = this.view.get('policies', rowKey(`${vhost}`, `${name}`));
-    const drops = isObject(definition) && Object.keys(definition).some((key) => DROPPING_KEY.test(key));
-    if (present === null && !(drops && this.usedVhosts.has(`${vhost}`))) return true;
-    const saved = { pattern, 'apply-to': applyTo, definition, priority };
-    return this.takes(`policy '${name}' in vhost '${vhost}'`, saved, present && policyValue(present));
+  private async takesOperatorPolicy({ vhost, name, value }: Row): Promise<boolean> {
+    const saved = policyOf({ ...(isObject(value) && value), vhost, name });
+    const present = this.view.get('operatorPolicies', rowKey(saved.vhost, saved.name));
+    if (this.maySet(saved.vhost, present) && !(await this.endangersMessages(saved, 'operatorPolicy'))) return true;
+    this.leaveOut(`operator policy '${name}' in vhost '${vhost}'`, value, present && policyValue(present));
+    return false;
+  }
+
+  private async policies(): Promise<readonly Row[]> {
+    const { definitions, queues } = this.request.header;
+    const nodes = new Set<unknown>(Array.from(this.view.rows('nodes'), ({ name }) => name));
+    const all = (definitions['policies'] ?? []).map(policyOf);
+    const taken: Row[] = [];
+    for (const given of definitions['policies'] ?? []) {
+      const row = forNodes(given, nodes);
+      const saved = policyOf(row);
+      const what = `policy '${saved.name}' in vhost '${saved.vhost}'`;
+      const present = this.view.get('policies', rowKey(saved.vhost, saved.name));
+      const [savedValue, presentValue] = [policyValue(saved), present && policyValue(present)];
+      if (isDeepStrictEqual(savedValue, presentValue)) continue;
+      if (await this.keepsPolicy(saved, present)) {
+        this.leaveOut(what, savedValue, presentValue);
+        this.reportLacking(what, queuesWith(saved, all, queues));
+        continue;
+      }
+      taken.push(row);
+      if (present !== null) this.otherNotes.push(`the saved ${what} replaces ${textOf(presentValue)}`);
+      if (row !== given)
+        this.otherNotes.push(`${what} names other nodes, and asks for any ${saved.definition['ha-params']} instead`);
+    }
+    return taken;
+  }
+
+  /** A limit that the operator has changed since the backup also protects the messages that have not arrived yet. */
+  private async keepsPolicy(saved: PolicyDefinition, present: PolicyDefinition | null): Promise<boolean> {
+    const { history, withAccess } = this.request;
+    if (!withAccess && present !== null && !history.isNew(saved.vhost) && !dropsAlike(saved, present)) return true;
+    return this.endangersMessages(saved, 'policy');
+  }
+
+  private reportLacking(policy: string, queues: readonly SavedQueue[]): void {
+    if (queues.length === 0) return;
+    this.problems.push(`left out: ${policy}, which could remove newer messages. It applied to ${queueNames(queues)}`);
+  }
+
+  private async endangersMessages(saved: PolicyDefinition, kind: 'policy' | 'operatorPolicy'): Promise<boolean> {
+    if (this.request.withAccess || !dropsMessages(saved)) return false;
+    for (const queue of queuesWith(saved, [saved], this.otherQueues)) {
+      if (dropsAlike(saved, this.parts.policies.namesOfQueue(queue)[kind])) continue;
+      if (await this.request.mayHaveMessages(queue)) return true;
+    }
+    return false;
   }
 
   private takesGlobal({ name, value }: Row): boolean {
     if (!LOGIN_PARAMETER.test(`${name}`)) return true;
     const present = this.view.get('parameters', rowKey('', '', `${name}`));
-    return this.takes(`global parameter '${name}'`, value, present?.value ?? null);
+    return this.takes(GLOBAL, `global parameter '${name}'`, value, present?.value ?? null);
   }
 }
 
-/**
- * Returns true if the cluster has made the backup, or has got its users before. It is then in use, even without queues.
- * Hashes are salted, so users who only have the same password do not count.
- */
-function isRelated(view: MetadataView, { clusterId, definitions: { users = [] } }: Header): boolean {
-  if (clusterId === clusterIdOf(view)) return true;
-  return users.some(
-    ({ name, password_hash: hash }) => hash !== '' && view.get('users', `${name}`)?.passwordHash === hash,
-  );
+function textOf(value: unknown): string {
+  return value === null ? 'none' : JSON.stringify(value).slice(0, VALUE_CHARS_MAX);
 }

@@ -39,13 +39,8 @@ export class RestoredDefinitions {
 
   /** @param lists the definitions of the header that are wanted. @throws AdminRefusal */
   async import(lists: Header['definitions'], header: Pick<Header, 'queues' | 'hasTypes'>): Promise<void> {
-    const { policies = [], queues = [], bindings = [] } = lists;
-    const nodes = new Set<unknown>(Array.from(this.parts.metadata.view.rows('nodes'), ({ name }) => name));
-    await this.add({
-      ...lists,
-      policies: policies.map((policy) => this.forNodes(policy, nodes)),
-      queues: header.hasTypes === true ? queues : withSavedTypes(queues, header.queues),
-    });
+    const { queues = [], bindings = [] } = lists;
+    await this.add({ ...lists, queues: header.hasTypes === true ? queues : withSavedTypes(queues, header.queues) });
     if (header.hasTypes !== true) this.noteDoubts(bindings);
   }
 
@@ -125,14 +120,6 @@ export class RestoredDefinitions {
     const { problems, leftOut } = preview ?? (await operations.restore(lists, leaderOf));
     for (const problem of problems) this.problems.add(problem);
     for (const key of leftOut) this.leftOut.add(key);
-  }
-
-  private forNodes(policy: Row, nodes: ReadonlySet<unknown>): Row {
-    const { definition, name, vhost } = policy;
-    const named = isObject(definition) ? definition['ha-params'] : null;
-    if (!isObject(definition) || !Array.isArray(named) || named.every((node) => nodes.has(node))) return policy;
-    this.notes.push(`policy '${name}' in vhost '${vhost}' names other nodes, and asks for any ${named.length} instead`);
-    return { ...policy, definition: { ...definition, 'ha-mode': 'exactly', 'ha-params': named.length } };
   }
 
   /** Names the bindings of an earlier release whose arguments may have had another type. */

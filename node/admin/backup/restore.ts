@@ -5,6 +5,7 @@
  * its queue. So a repetition adds only what a queue lacks, and the id tells the messages of the backup from others. An empty
  * queue gets an id that it does not know yet, because it may have been purged. A stream drops repetitions by their offsets.
  */
+import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { hasFeature, needsFeature } from '../../../cluster/metadata/features.ts';
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import { MetadataUnavailable } from '../../../cluster/metadata-client.ts';
@@ -28,6 +29,7 @@ import { type Leaders, unavailable } from './leaders.ts';
 import { Loader, WINDOW_BYTES } from './loader.ts';
 import { RestoredAccess } from './restore-access.ts';
 import { RestoredDefinitions } from './restore-definitions.ts';
+import { RestoreHistory } from './restore-history.ts';
 import { type Selected, Selection } from './selection.ts';
 
 /** Maximum number of lines about definitions, and about queues. All travel in one reply. */
@@ -64,6 +66,7 @@ export class Restore {
   private readonly notes = new Set<string>();
   /** The reader ensures that it comes first. */
   private header!: Header;
+  private history!: RestoreHistory;
   private access!: RestoredAccess;
   /** True if a queue has had messages of this backup before. */
   private isRepeated = false;
@@ -92,6 +95,7 @@ export class Restore {
       await this.loader?.drain(0);
       this.noteOverflows();
       await this.definitions.activate({ sessions: this.header.sessions, parameters: this.access.parameters() });
+      if (!this.options.isDryRun) await this.history.end(this.access.vhostsWithoutPermissions);
       const notes = [
         ...this.selection.notes.slice(0, LINES_MAX),
         ...this.definitions.notes,
@@ -153,9 +157,34 @@ export class Restore {
       throw unavailable(`a restore of paused queues ${needsFeature('work_queues')}`);
     }
     await this.addTargets(targets);
-    this.access = new RestoredAccess(parts.metadata.view, header, this.options.withAccess, whole);
-    await this.definitions.import(this.access.definitions(), { ...header, queues });
+    await this.importDefinitions({ ...header, queues }, whole);
     for (const saved of queues) await this.pauseAsSaved(saved);
+  }
+
+  /** @param header the selected part of `whole` */
+  private async importDefinitions(header: Header, whole: Header): Promise<void> {
+    const { parts } = this.leaders;
+    const { withAccess, isDryRun } = this.options;
+    const history = new RestoreHistory(parts, header, whole);
+    const mayHaveMessages = (queue: QueueDefinition) => this.mayHaveMessages(queue);
+    this.history = history;
+    this.access = new RestoredAccess(parts, { header, history, withAccess, mayHaveMessages });
+    const lists = await this.access.definitions();
+    for (const problem of this.access.problems) this.definitions.problems.add(problem);
+    if (!isDryRun) await history.begin();
+    await this.definitions.import(lists, header);
+  }
+
+  private async mayHaveMessages(definition: QueueDefinition): Promise<boolean> {
+    const queue = this.find(definition);
+    if (queue === null) return false;
+    try {
+      if (isStream(queue)) return (await queue.streamStatus()).nextOffset > 0;
+      return ((await this.leaders.ask(queue, { type: 'state', backupId: this.header.id }))?.count ?? 0) > 0;
+    } catch (error) {
+      if (error instanceof AdminRefusal || error instanceof Refusal) return true; // it is down
+      throw error;
+    }
   }
 
   /** Call it before the queue gets its messages. @throws AdminRefusal */

@@ -7,6 +7,7 @@ import { KEYED_ID_MIN, RESTORED_ID_MIN } from '../../../proto/entry/message.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { queueNames } from '../../base/words.ts';
 import { ATTEMPTS_MAX, type Header, listsOfVhost, type Row, type SavedQueue } from './header.ts';
+import { policyOf, queuesWith } from './saved-policies.ts';
 
 const NAME_BYTES_MAX = 255;
 
@@ -61,7 +62,7 @@ export class Selection {
     // Messages of two saved queues must not pass for repetitions of each other in one target.
     const shift = toQueue === queue ? 0 : (1 + crc32(Buffer.from(queue))) * ATTEMPTS_MAX;
     const id = RESTORED_ID_MIN + ((header.id - RESTORED_ID_MIN + shift) % (KEYED_ID_MIN - RESTORED_ID_MIN));
-    return { ...header, id, definitions: this.listsOfQueue(definitions), parameters: [], sessions: [] };
+    return { ...header, id, definitions: this.listsOfQueue(definitions, header.queues), parameters: [], sessions: [] };
   }
 
   /** Returns the queue that gets the messages of a saved one, or null if it is not selected. @throws AdminRefusal */
@@ -87,7 +88,8 @@ export class Selection {
   }
 
   /** An existing queue stays as it is. One with another name gets no bindings, so that publishers do not reach it. */
-  private listsOfQueue({ queues = [], bindings = [] }: Header['definitions']): Header['definitions'] {
+  private listsOfQueue(lists: Header['definitions'], saved: readonly SavedQueue[]): Header['definitions'] {
+    const { queues = [], bindings = [], policies = [] } = lists;
     const { view, vhost, queue, toQueue } = this;
     if (view.get('queues', rowKey(vhost, toQueue)) !== null) return {};
     const isWanted = ({ source, destination, destination_type: kind }: Row): boolean => {
@@ -96,7 +98,13 @@ export class Selection {
       this.notes.push(`a binding from '${source}' is left out, because that exchange does not exist`);
       return false;
     };
+    const own = saved.filter(({ name }) => name === queue && toQueue === queue);
+    const all = policies.map(policyOf);
+    const isLacking = (policy: Row): boolean =>
+      view.get('policies', rowKey(vhost, `${policy['name']}`)) === null &&
+      queuesWith(policyOf(policy), all, own).length > 0;
     return {
+      policies: policies.filter(isLacking),
       queues: queues.filter(({ name }) => name === queue).map((row) => ({ ...row, name: toQueue })),
       bindings: bindings.filter(isWanted),
     };

@@ -27,7 +27,7 @@ export const backupCommands: readonly CliCommand[] = [
     name: 'restore',
     usage: '<file_path | "-"> [--vhost <vhost>] [--queue <queue> [--to-queue <queue>]] [--with-access] [--dry-run]',
     summary: 'Loads a backup, or one of its vhosts or queues. It can be repeated after an interruption',
-    details: 'A cluster that is in use keeps its users, permissions, limits and links, unless --with-access is given.',
+    details: 'Users, permissions, limits and links that were removed or changed since the backup need --with-access.',
     args: 1,
     check: (_args, { own, vhost }) => {
       if ([vhost, own['queue'], own['toQueue']].includes(''))

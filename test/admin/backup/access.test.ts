@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clientOf, control, type LocalNode } from '../../clustered/support/local-cluster.ts';
+import { ApiClient } from '../../plugins/management/support/api.ts';
 import { eventually } from '../../support/wait-for.ts';
-import { backup, fill, numbers, restore, restored, startNode } from './support.ts';
+import { backup, countOf, fill, numbers, restore, restored, startNode } from './support.ts';
 
 const SHOVEL = JSON.stringify({ 'src-uri': 'amqp://', 'src-queue': 'a', 'dest-uri': 'amqp://', 'dest-queue': 'b' });
 
@@ -92,10 +93,10 @@ test('a restore never widens access', async (context) => {
     assert.deepEqual(await accessOf(fresh), saved);
   });
 
-  await context.test('a restored cluster is in use, and so is any cluster with a queue', async () => {
+  await context.test('a restored cluster keeps its rules, also with new passwords', async () => {
     await withdraw(fresh);
     const before = await accessOf(fresh);
-    for (const _ of ['shares a password hash', 'has a queue']) {
+    for (const _ of ['shares a password hash', 'shares none']) {
       await restored(fresh, file);
       assert.deepEqual(await accessOf(fresh), before);
       await control(fresh, 'change_password', 'app', 'other');
@@ -151,4 +152,125 @@ test('a restore brings back no policy that removes newer messages', async (conte
   }
   assert.match(await control(node, 'list_policies'), /harmless/);
   assert.doesNotMatch(await restored(node, file), /harmless/);
+});
+
+test('a restore fails if it leaves a saved queue without its policy', async (context) => {
+  const node = await startNode(context);
+  const policy = (definition: object) => `set_policy jobs ^jobs ${JSON.stringify(definition)}`;
+  const definitionOf = async () => /\{.*\}/.exec(await control(node, 'list_policies'))?.[0];
+  const SAVED = { 'max-length': 5, 'queue-mode': 'lazy' };
+  const { channel } = await clientOf(context, node);
+  await channel.assertQueue('jobs');
+  await fill(channel, 'jobs', ['saved']);
+  await commands(node, policy(SAVED));
+  const file = await backup(node);
+  const assertFails = async (...words: string[]) => {
+    const { code, errors } = await restore(node, file, null, ...words);
+    assert.notEqual(code, 0);
+    assert.match(errors, /left out: policy 'jobs' in vhost '\/', .* It applied to queue 'jobs'.*--with-access/s);
+  };
+
+  await context.test('a limit that was raised stays', async () => {
+    await commands(node, policy({ 'max-length': 5000 }), 'purge_queue jobs');
+    for (const words of [['--dry-run'], []]) await assertFails(...words);
+    assert.deepEqual([await definitionOf(), await countOf(channel, 'jobs')], ['{"max-length":5000}', 1]);
+    await restored(node, file, null, '--queue', 'jobs');
+  });
+
+  await context.test('a change that concerns no limit is undone, with a warning', async () => {
+    await commands(node, policy({ 'max-length': 5 }));
+    assert.match(await restored(node, file), /the saved policy 'jobs' in vhost '\/' replaces .*\{"max-length":5\}/);
+    assert.equal(await definitionOf(), JSON.stringify(SAVED));
+  });
+
+  await context.test('a missing policy comes back only while no other queue of it has messages', async () => {
+    await commands(node, 'clear_policy jobs', 'delete_queue jobs');
+    await channel.assertQueue('jobs.new');
+    await fill(channel, 'jobs.new', numbers(100));
+    for (const words of [['--queue', 'jobs'], []]) await assertFails(...words);
+    assert.deepEqual([await definitionOf(), await countOf(channel, 'jobs.new')], [undefined, 100]);
+    await commands(node, 'purge_queue jobs.new', 'delete_queue jobs');
+    await restored(node, file, null, '--queue', 'jobs');
+    assert.equal(await definitionOf(), JSON.stringify(SAVED));
+  });
+});
+
+test('the permissions of a vhost', async (context) => {
+  const [node, other] = await Promise.all([startNode(context), startNode(context)]);
+  const users = ['app', 'former'];
+  await commands(node, 'add_vhost shop', 'add_vhost external', `set_parameter -p shop shovel link ${SHOVEL}`);
+  for (const user of users) await commands(node, `add_user ${user} secret`, `set_permissions -p shop ${user} .* .* .*`);
+  await commands(node, 'set_topic_permissions -p shop app amq.topic ^own ^own', 'set_user_tags app policymaker');
+  const author = new ApiClient(node.ports.management, 'app', 'secret');
+  await author.ok('PUT', '/api/parameters/shovel/shop/authored', `{"value":${SHOVEL}}`);
+  const { channel } = await clientOf(context, node);
+  await channel.assertQueue('q');
+  await fill(channel, 'q', numbers(300), 10_000);
+  const file = await backup(node);
+  const namesIn = async (target: LocalNode, list: string) =>
+    (await control(target, list, '-p', 'shop', '--no-table-headers')).match(/\b(app|former|link|authored)\b/g)?.sort();
+  const NONE = /left out: all permissions of vhost 'shop'/;
+
+  await context.test('come back with it, without deleted users and the links of revoked ones', async () => {
+    await channel.purgeQueue('q');
+    await commands(node, 'delete_vhost shop', 'delete_vhost external', 'delete_user former', 'revoke_login app');
+    assert.match(await restored(node, file), /user 'former': .* none here.*shovel 'authored'/s);
+    const lists = ['list_permissions', 'list_topic_permissions', 'list_parameters'];
+    assert.deepEqual(await Promise.all(lists.map((list) => namesIn(node, list))), [['app'], ['app'], ['link']]);
+  });
+
+  await context.test('stay withdrawn, and the restore fails if none is left', async () => {
+    await commands(node, 'clear_permissions -p shop app');
+    for (const words of [['--dry-run'], []]) {
+      const { code, errors } = await restore(node, file, null, ...words);
+      assert.deepEqual(
+        [code === 0, NONE.test(errors), await namesIn(node, 'list_permissions')],
+        [false, true, undefined],
+      );
+    }
+  });
+
+  await context.test(
+    'are added by a repetition when their users exist, as links are after an interruption',
+    async () => {
+      assert.match((await restore(other, file, null, '-p', 'shop')).errors, NONE);
+      await commands(other, 'clear_parameter -p shop shovel link');
+      const interrupted = await restore(other, file, async () => {
+        await eventually(true, async () => /^q\t/m.test(await control(other, 'list_queues')));
+        throw Object.assign(new Error('unreadable'), { code: 'EIO' });
+      });
+      assert.notEqual(interrupted.code, 0);
+      await restored(other, file);
+      assert.deepEqual(await namesIn(other, 'list_permissions'), users);
+      assert.deepEqual(await namesIn(other, 'list_parameters'), ['authored', 'link']);
+    },
+  );
+});
+
+test('another cluster that has queues gets the missing rules, and keeps its own and its messages', async (context) => {
+  const [source, target] = await Promise.all([startNode(context), startNode(context)]);
+  const rules = (limit: number) => [
+    `set_vhost_limits {"max-connections":${limit}}`,
+    `set_topic_permissions guest amq.topic ^${limit} ^${limit}`,
+    `set_parameter shovel link ${SHOVEL.replace('"b"', `"${limit}"`)}`,
+  ];
+  await commands(source, ...rules(100), 'add_user app secret', 'set_operator_policy cap ^own$ {"max-length":1}');
+  await commands(target, ...rules(5));
+  const { channel } = await clientOf(context, target);
+  await channel.assertQueue('own');
+  await fill(channel, 'own', numbers(3));
+  const lists = ['list_vhost_limits', 'list_topic_permissions', 'list_parameters', 'list_operator_policies'];
+  const before = await commands(target, ...lists);
+  assert.match(await restored(target, await backup(source)), /gets these users: 'app'.*operator policy 'cap'/s);
+  assert.deepEqual([await commands(target, ...lists), await countOf(channel, 'own')], [before, 3]);
+  await commands(target, 'authenticate_user app secret');
+});
+
+test('a cluster that has imported users of the backup keeps its rules', async (context) => {
+  const [source, target] = await Promise.all([startNode(context), startNode(context)]);
+  await commands(source, 'add_user former secret');
+  const definitions = await new ApiClient(source.ports.management).ok('GET', '/api/definitions');
+  await new ApiClient(target.ports.management).ok('POST', '/api/definitions', definitions);
+  await commands(target, 'delete_user former');
+  assert.match(await restored(target, await backup(source)), /user 'former': .* none here/);
 });

@@ -34,8 +34,6 @@ test('backup and restore', async (context) => {
     await control(source, 'set_permissions', '-p', vhost, 'guest', '.*', '.*', '.*');
     return channelOf(source, vhost);
   };
-  // The target is in use after the first case, and needs the permissions for each new vhost.
-  const withAccess = (file: Buffer) => restored(target, file, null, '--with-access');
   const save = (vhost: string, meanwhile: (() => unknown) | null = null) => backup(source, meanwhile, '-p', vhost);
 
   await context.test(
@@ -95,7 +93,7 @@ test('backup and restore', async (context) => {
     await channel.assertQueue('q');
     await fill(channel, 'q', ['saved']);
     await control(source, 'pause_queue', '-p', 'paused', 'q');
-    assert.match(await withAccess(await save('paused')), /queue 'q' in vhost 'paused' is paused/);
+    assert.match(await restored(target, await save('paused')), /queue 'q' in vhost 'paused' is paused/);
     const copy = await channelOf(target, 'paused');
     assert.equal(await copy.get('q'), false);
     await control(target, 'resume_queue', '-p', 'paused', 'q');
@@ -107,7 +105,7 @@ test('backup and restore', async (context) => {
     await channel.assertQueue('q');
     await fill(channel, 'q', ['saved']);
     const file = await save('taken');
-    await withAccess(file);
+    await restored(target, file);
     const copy = await channelOf(target, 'taken');
     await channel.assertQueue('further');
     const later = await save('taken');
@@ -155,7 +153,7 @@ test('backup and restore', async (context) => {
       });
       assert.notEqual(interrupted.code, 0);
       target = await startNode(context, target.dataDir);
-      await withAccess(file);
+      await restored(target, file);
       const copy = await channelOf(target, 'moving');
       assert.deepEqual(await drainTexts(copy, 'long'), numbers(2400));
       assert.deepEqual(await drainTexts(copy, 'dead'), []);
@@ -175,7 +173,7 @@ test('backup and restore', async (context) => {
     }
     await control(target, 'set_disk_free_limit', '1000000GB');
     await eventually(true, async () => /disk/.test(await control(target, 'alarms')));
-    const restoring = withAccess(await save('limits'));
+    const restoring = restored(target, await save('limits'));
     const listed = () =>
       control(target, 'list_queues', '-p', 'limits', '--no-table-headers', 'messages').catch(() => '');
     await eventually('0\n0\n', listed);
@@ -236,7 +234,7 @@ test('backup and restore', async (context) => {
       await eventually(count, () => countOf(channel, queue));
     await send('later', 'tomorrow', { headers: { 'x-delay': 86_400_000 } }, 'k');
     await send('later', 'soon', { headers: { 'x-delay': 700 } }, 'k');
-    await withAccess(await save('exchanges'));
+    await restored(target, await save('exchanges'));
 
     const copy = clientOn(await channelOf(target, 'exchanges'));
     await eventually(true, async () => (await countOf(copy.channel, 'later')) > 0);
@@ -270,7 +268,7 @@ test('backup and restore', async (context) => {
       await control(source, 'add_user', 'admin', 'former');
       await control(target, 'add_user', 'admin', 'present');
       assert.match(
-        await withAccess(await backup(source)),
+        await restored(target, await backup(source)),
         /existing users keep their passwords, tags and limits: .*'admin'/,
       );
       await control(target, 'authenticate_user', 'admin', 'present');

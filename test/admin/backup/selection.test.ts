@@ -97,7 +97,7 @@ test('a part of a backup', async (context) => {
   await context.test('a deleted vhost is restored alone, without default users', async () => {
     await control(node, 'delete_vhost', 'team');
     const queues = await control(node, 'list_queues');
-    await outputOf('-p team --with-access');
+    await outputOf('-p team');
     assert.deepEqual(await drainTexts((await clientOf(context, node, 'team')).channel, 'jobs'), ['of the team']);
     assert.equal(await control(node, 'list_queues'), queues);
     assert.doesNotMatch(await control(node, 'list_users'), /anna/);
