@@ -153,6 +153,8 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   sessionRefusal: (identity: Identity) => Refusal | null = () => null;
   /** The vhosts of which this cluster has only a copy, by name. A migration replaces it. */
   copiedVhosts: CopiedVhosts = new Map();
+  /** The ids of the quorum queues that their applications know as classic ones. A migration replaces it. */
+  convertedQueues: ReadonlySet<number> = new Set();
   private readonly parts: BrokerParts;
   private readonly deadlines: DeadlineHeap;
   private readonly stalled: StalledQueues;
@@ -255,7 +257,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       incarnation,
       random,
       defaultQueueType: parts.defaultQueueType ?? 'classic',
-      isRedeclarationRelaxed: parts.isRedeclarationRelaxed ?? false,
+      isRedeclarationRelaxed: (queueId) => parts.isRedeclarationRelaxed === true || this.convertedQueues.has(queueId),
       nodeLimits: parts.nodeLimits ?? NO_NODE_LIMITS,
       channelLimits: new ChannelLimits(metadata.view, parts.nodeName, parts.channelsMax || Infinity),
       ended,

@@ -248,8 +248,8 @@ export class MessageService {
   /** Opens a session that adds or removes messages of applications. */
   private async movingSessionOf(actor: Actor): Promise<Session> {
     const session = await this.sessionOf(actor);
-    const refusal = this.parts.broker.sessionRefusal(session.identity);
-    if (refusal !== null) throw refusal;
+    const copy = this.parts.broker.copiedVhosts.get(actor.vhost);
+    if (copy !== undefined) throw unavailable(copy.reason);
     return session;
   }
 

@@ -125,9 +125,10 @@ export const adminMethods: Readonly<Record<string, ServedMethod>> = {
 
   DeleteQueue: change(
     async ({ objects, queues }, { vhost, name, ...conditions }: InVhost & Record<'ifEmpty' | 'ifUnused', boolean>) => {
-      objects.checkServed(vhost);
+      const isCopy = (await objects.copiedVhosts.get(vhost)?.allows({ type: 'delete' })) === true;
+      if (!isCopy) objects.checkServed(vhost);
       const count = await queues.delete(vhost, name, conditions);
-      return { count, isCountUnknown: count === null };
+      return { count, isCountUnknown: count === null, isCopy };
     },
   ),
   CloseConnection: change(async ({ connections }, { connection, reason }: Texts<'connection' | 'reason'>) => ({

@@ -31,8 +31,8 @@ export interface SessionContext extends PublisherContext {
   readonly alarms: Pick<AlarmBoard, 'isMemoryCritical'>;
   /** Applies in vhosts that have no default of their own. */
   readonly defaultQueueType: string;
-  /** True if a quorum queue may be declared again as a classic one. */
-  readonly isRedeclarationRelaxed: boolean;
+  /** Returns true if this quorum queue may be declared again as a classic one. */
+  readonly isRedeclarationRelaxed: (queueId: number) => boolean;
   readonly nodeLimits: NodeLimits;
   readonly channelLimits: ChannelLimits;
   readonly ended: EndedConnections;

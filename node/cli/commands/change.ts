@@ -71,13 +71,18 @@ export const changeCommands: readonly CliCommand[] = [
       const words = conditions.map((option) => (option === 'ifEmpty' ? 'if queue is empty ' : 'if queue is unused '));
       return `Deleting queue '${name}' on vhost '${options.vhost}' ${words.join('and ')}...`;
     },
-    run: async ({ link, args, options, say }) => {
+    run: async ({ link, args, options, say, world }) => {
       const reply = await link.call('DeleteQueue', { vhost: options.vhost, name: args[0], ...options.own });
       const count = numberOf(reply, 'count');
       const messages = flagOf(reply, 'isCountUnknown')
         ? 'an unknown number of messages, because its leader was down or has changed'
         : `${count} ready message${count === 1 ? '' : 's'}`;
       say(`Queue was successfully deleted with ${messages}`);
+      if (!flagOf(reply, 'isCopy')) return;
+      world.writeErr(
+        "Warning: this vhost is in a migration, so only Warren's copy was deleted. " +
+          'If the old broker has the queue, it keeps the messages, and the cutover declares a missing copy again.\n',
+      );
     },
   }),
   command({

@@ -1,6 +1,7 @@
 /**
- * Keeps late clients away from the broker that has given up the virtual hosts. After `abort`, Warren refuses them until
- * `release`. `finish --close` sets `max-connections` to 0 on the old broker, and a later `start` restores that limit.
+ * Keeps late clients away from the broker that has given up the virtual hosts. After the `abort` of a migration that
+ * had clients, Warren refuses them until `release`. `finish --close` sets `max-connections` to 0 on the old broker, and a
+ * later `start` restores that limit.
  */
 import { hasFeature } from '../../../cluster/metadata/features.ts';
 import { propose } from '../../admin/metadata-proposer.ts';
@@ -16,9 +17,11 @@ export interface Released {
 }
 
 /** @param only null for all */
-export async function release({ metadata }: ServedNode, only: string | null): Promise<Released> {
+export async function release({ metadata, broker }: ServedNode, only: string | null): Promise<Released> {
   const released = abortedVhosts(metadata.view).filter((vhost) => (only ?? vhost) === vhost);
   if (only !== null && released.length === 0) {
+    // A script cannot know whether its `abort` has closed the virtual host.
+    if (metadata.view.get('vhosts', only) !== null && !broker.copiedVhosts.has(only)) return { released: [only] };
     throw new MigrationFault(`'${only}' was not closed by migrate abort: see migrate status.`);
   }
   for (const vhost of released) await propose(metadata, storing('aborted', vhost, null));
@@ -66,6 +69,11 @@ export async function reopenSource({ metadata }: ServedNode, source: Source): Pr
 
 /** Returns the last lines of `finish` or `abort`. */
 export function lastNotes({ metadata: { view } }: ServedNode, { side, isClosing }: EndRequest): readonly string[] {
+  if (side === 'source' && abortedVhosts(view).length === 0) {
+    return [
+      'No client has come to Warren, so it serves its copies of the virtual hosts. They have no link to the old broker.',
+    ];
+  }
   if (side === 'source') {
     return [
       'Warren refuses the clients of these virtual hosts, because the old broker serves them.',

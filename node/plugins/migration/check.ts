@@ -10,11 +10,12 @@ import { parseUri } from '../../plugin-host/links/uri.ts';
 import { ChunkReader } from './chunk-reader.ts';
 import { Copy, importText } from './copy.ts';
 import { returnExchangeOf } from './cutover.ts';
-import type { Service, SourceNode } from './failover.ts';
+import { isTlsUrl, type Service } from './failover.ts';
 import { type Definitions, documentOf, type Item, itemsOf, typeOf } from './items.ts';
 import { findNodes, greetingOf, isOfCluster, isOpen, listenersOf, membersOf, type Overview, urlOf } from './nodes.ts';
 import { type Access, allStored, quotedName } from './plan.ts';
 import { findingsOfNodes, findingsOfProtection, type OldBroker } from './protection.ts';
+import type { Targets } from './relays.ts';
 import {
   behaviourOfSource,
   canRelay,
@@ -29,6 +30,8 @@ import { trackingOf } from './streams.ts';
 import { messagesOnWarren } from './usage.ts';
 
 const PROBE_MS = 3000;
+/** The listeners with TLS whose clients Warren relays. */
+const RELAYED_TLS = /^(amqp|mqtt|stomp)\/ssl$|^https\/web-(mqtt|stomp)$/;
 
 /** The addresses that the operator has named instead of those that the old broker reports. */
 export type GivenUrls = Readonly<Record<'amqp' | 'mqtt' | 'stomp', string | null>>;
@@ -51,21 +54,21 @@ export interface Checked {
 }
 
 /**
- * @param earlier the nodes of this cluster that are known already
+ * @param earlier those of the running migration from this cluster
  * @throws MigrationFault
  */
 export async function accessTo(
   node: ServedNode,
   source: Source,
   given: Given,
-  earlier: readonly SourceNode[] = [],
+  earlier: Targets | null = null,
 ): Promise<Access> {
   const cluster = await source.get<Overview>('overview');
   // Each node can have other ports.
   const overview = { ...cluster, listeners: (cluster.listeners ?? []).filter((it) => it.node === cluster.node) };
   const all = await source.definitions();
   const { tags } = await source.get<{ tags?: string | string[] }>('whoami');
-  const amqp = amqpUrlOf(source, overview, given);
+  const amqp = await amqpUrlOf(source, overview, given, earlier !== null && isTlsUrl(earlier.amqp));
   const { user, host, isTls } = parseUri(amqp);
   checkPermissions(user, all);
   const named = new Source(node, source.failover, { url: source.url.href, targets: { amqp, mqtt: null, stomp: null } });
@@ -92,7 +95,7 @@ export async function accessTo(
     streamPort: await streamPortOf(node, overview, cluster, amqp),
     mayImpersonate,
   };
-  return { ...access, targets: { ...targets, nodes: await findNodes(source, cluster, access, earlier) } };
+  return { ...access, targets: { ...targets, nodes: await findNodes(source, cluster, access, earlier?.nodes ?? []) } };
 }
 
 /** Returns null if the port that the old broker reports is closed to us, or leads to another cluster. */
@@ -206,8 +209,13 @@ function isCounted(queue: SourceQueue): boolean {
   return queue.exclusive !== true && typeOf(queue) !== 'stream';
 }
 
-/** Returns a URL with credentials and without a virtual host. */
-function amqpUrlOf({ url, shown }: Source, overview: Overview, { amqp: given, allowsPlainText }: Given): string {
+/**
+ * Returns a URL with credentials and without a virtual host. A TLS port that Warren cannot use is passed over if nothing
+ * else in the migration has TLS.
+ * @param hadTls true if the running migration uses a TLS port
+ */
+async function amqpUrlOf(source: Source, overview: Overview, { amqp: given, allowsPlainText }: Given, hadTls: boolean) {
+  const { url, shown, node } = source;
   const credentials = `${url.username}:${url.password}@`;
   if (given !== null) {
     try {
@@ -220,7 +228,11 @@ function amqpUrlOf({ url, shown }: Source, overview: Overview, { amqp: given, al
   }
   const [plain, secure] = [false, true].map((isTls) => listenerUrl(overview, 'amqp', isTls, url.hostname));
   const isHttps = url.protocol === 'https:';
-  const found = allowsPlainText && !isHttps ? (plain ?? secure) : (secure ?? plain);
+  const hasTlsClients = node.operations.node.status().listeners.some(({ protocol }) => RELAYED_TLS.test(protocol));
+  const greets = (port: string) => greetingOf(source, port).then(Boolean, () => false); // `checkIdentity` names the fault
+  const isPassedOver = async () =>
+    !hadTls && !hasTlsClients && plain && secure && !(await greets(secure)) && (await greets(plain));
+  const found = !isHttps && (allowsPlainText || (await isPassedOver())) ? (plain ?? secure) : (secure ?? plain);
   if (!found) throw new MigrationFault(`${shown} reports no AMQP port: name it with --amqp-url.`);
   if (isHttps && found === plain && !allowsPlainText) {
     const remedy = 'name one with --amqp-url amqps://HOST:PORT, or add --allow-plain-text';

@@ -1,4 +1,7 @@
-/** Gives the API and warrenctl the counts of a vhost that the old broker serves. The callers check who may see them. */
+/**
+ * Gives the API and warrenctl the counts of a vhost that the old broker serves, and says which changes its copy allows.
+ * The callers check the permissions.
+ */
 import { errorText } from '../../../proto/base/error-text.ts';
 import type { JsonObject } from '../../../proto/base/json.ts';
 import type { CopiedVhost } from '../../broker/topology/copied-vhost.ts';
@@ -25,7 +28,15 @@ export function copiedVhost(node: ServedNode, failover: Failover, vhost: string,
     });
     return answer;
   };
-  return { reason: reasonOf(vhost, state), queues };
+  const allows: CopiedVhost['allows'] = async (step) => {
+    // In the other phases, the copy can have messages that are moving.
+    if (stored(node.metadata.view, 'progress', vhost)?.phase !== 'relaying') return false;
+    if (step.type === 'delete') return true;
+    if (step.type === 'declare') return (await queues())?.has(step.queue) === true;
+    const { Copy } = await import('./copy.ts');
+    return new Copy(node, vhost, []).hasCopied({ ...step.binding, vhost });
+  };
+  return { reason: reasonOf(vhost, state), queues, allows };
 }
 
 async function queuesOnSource(node: ServedNode, failover: Failover, vhost: string): ReturnType<CopiedVhost['queues']> {

@@ -5,6 +5,7 @@ import { definitionsText, exportedTable } from '../../../proto/amqp091/definitio
 import { propose } from '../../admin/metadata-proposer.ts';
 import { LIMITS, VHOST_LIMITS } from '../../admin/parameters/stored-parameters.ts';
 import { namedVhostLimits } from '../../admin/vhosts/limits.ts';
+import type { BindingRequest } from '../../broker/front-end/session.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import {
   type Agreed,
@@ -26,6 +27,7 @@ import { messagesOnWarren } from './usage.ts';
 /** A part of a record stays far below the limit of a metadata command. */
 const PART_ITEMS_MAX = 10_000;
 
+type Binding = BindingRequest & { readonly vhost: string };
 type Placed = QueueName & { readonly node?: string };
 
 /** Warren's export omits transient objects, which applications need as well. */
@@ -67,7 +69,7 @@ export function importText({ metadata: { view } }: ServedNode, puts: readonly It
   return definitionsText({ ...document, parameters: [...(document.parameters ?? []), ...limits] });
 }
 
-function bindingJson(row: Extract<Command, { type: 'delete-binding' }>['binding']) {
+function bindingJson(row: Binding) {
   const { vhost, source, destination, destinationKind: destination_type, routingKey: routing_key } = row;
   return { vhost, source, destination, destination_type, routing_key, arguments: exportedTable(row.arguments) };
 }
@@ -151,6 +153,12 @@ export class Copy {
     const old = puts.length + removals.length === 0 ? this.old : itemsOf(await source.definitions(this.vhost));
     const there = old.filter((item) => this.isOwn(item));
     await this.store(agreedBetween(there, here, this.agreed()));
+  }
+
+  /** Returns true if the old broker had the binding at the last copy. */
+  hasCopied(binding: Binding): boolean {
+    const key = keyIn('bindings', bindingJson(binding));
+    return this.parts().some((part) => key in part);
   }
 
   /** Takes every difference for a change that was made on Warren. */

@@ -170,20 +170,24 @@ export class Ender {
     }
   }
 
-  /** Removes the password and the tasks. A later `start` knows from `progress` that Warren is in charge. */
+  /**
+   * Removes the password and the tasks. A later `start` knows from `progress` that Warren is in charge. `abort` closes the
+   * virtual hosts if an application may have the address of Warren.
+   */
   lastCommands(): readonly Command[] {
     const { view } = this.node.metadata;
     const progress = this.request.side === 'warren' ? SWITCHED : null;
+    const isUnused = stored(view, 'unused') !== null;
     return [
       storing(stored(view, 'state') === null ? 'access' : 'state', '', null),
       ...[...allStored(view, 'wish').keys()].map((vhost) => storing('wish', vhost, null)),
       ...[...allStored(view, 'moved').keys()].map((vhost) => storing('moved', vhost, null)),
       ...[...allStored(view, 'progress').keys()].map((vhost) => storing('progress', vhost, progress)),
-      ...this.vhosts().flatMap((vhost) =>
-        progress !== null && stored(view, 'aborted', vhost) === null
-          ? []
-          : storing('aborted', vhost, progress === null || null),
-      ),
+      ...(isUnused ? [storing('unused', '', null)] : []),
+      ...this.vhosts().flatMap((vhost) => {
+        if (progress === null) return isUnused ? [] : storing('aborted', vhost, true);
+        return stored(view, 'aborted', vhost) === null ? [] : storing('aborted', vhost, null);
+      }),
     ];
   }
 

@@ -88,6 +88,7 @@ function follow(node: ServedNode, relays: Relays): void {
   broker.copiedVhosts = new Map(
     [...doors].map(([vhost, door]) => [vhost, copiedVhost(node, relays.failover, vhost, door)]),
   );
+  broker.convertedQueues = new Set(stored(view, 'converted'));
   relays.set(doors);
 }
 

@@ -95,7 +95,7 @@ export function findingsOfProtection(old: OldBroker, warren: Warren, { targets }
       'differs',
       plain.includes('amqp') && hasTls('amqp') ? ['AMQP'] : [],
       'The cutover moves the messages without TLS.',
-      "Name the old broker's TLS port with --amqp-url amqps://HOST.",
+      "Name the old broker's TLS port with --amqp-url amqps://HOST, and add ?cacertfile=PATH for a private certificate.",
     ),
     findingOf(
       'differs',

@@ -9,6 +9,7 @@
  *
  * This file is always loaded. The first client at a door loads these files of `relay/`.
  */
+import { propose } from '../../admin/metadata-proposer.ts';
 import { OnDemand } from '../../base/on-demand.ts';
 import { Refusal } from '../../broker/base/refusal.ts';
 import { SHUTDOWN_TEXT } from '../../broker/front-end/front-end.ts';
@@ -16,7 +17,7 @@ import type { Identity } from '../../broker/front-end/session.ts';
 import type { Relay } from '../../network/relay.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import { Failover, type SourceNode } from './failover.ts';
-import { MIGRATION } from './plan.ts';
+import { MIGRATION, stored, storing } from './plan.ts';
 import type { Admission } from './relay/admission.ts';
 
 /** URLs of the old broker. The query of `amqp` has the TLS options of all three. Null: it has no such port. */
@@ -52,11 +53,13 @@ export class Relays {
   private readonly admission: OnDemand<Admission>;
   private readonly relay: Relay;
   private doors: ReadonlyMap<string, Door> = new Map();
+  private noting: Promise<boolean> | null = null;
 
   constructor(node: ServedNode) {
     this.node = node;
     this.admission = new OnDemand(
-      async () => new (await import('./relay/admission.ts')).Admission(node, () => this.doors, this.failover),
+      async () =>
+        new (await import('./relay/admission.ts')).Admission(node, () => this.doors, this.failover, this.noteClient),
     );
     const loaded = () =>
       this.admission.get().catch((fault: unknown) => {
@@ -93,9 +96,20 @@ export class Relays {
     return this.admission.loaded?.list() ?? [];
   }
 
+  /** Records that a client has come, so that `abort` keeps it away from the copies. Resolves with false if that fails. */
+  private readonly noteClient = async (): Promise<boolean> => {
+    const { metadata } = this.node;
+    if (stored(metadata.view, 'unused') === null) return true;
+    this.noting ??= propose(metadata, storing('unused', '', null))
+      .then(Boolean, () => false) // without a majority
+      .finally(() => (this.noting = null));
+    return this.noting;
+  };
+
   private refusalOf({ vhost, rights }: Identity): Refusal | null {
     const state = this.doors.get(vhost)?.state;
     if (state === undefined || rights.taskKind === MIGRATION) return null;
+    void this.noteClient(); // it will try again, as a shovel does
     return new Refusal('unavailable', reasonOf(vhost, state));
   }
 }

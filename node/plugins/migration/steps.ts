@@ -19,6 +19,7 @@ import { clusterOf, hostOfNode, isSameCluster } from './nodes.ts';
 import {
   type Access,
   allStored,
+  obeysUsageRows,
   type QueueName,
   quotedName,
   RELAYING,
@@ -122,7 +123,7 @@ export class Steps {
         `A migration from ${this.sourceAt(running).shown} is running: finish or abort it first.`,
       );
     }
-    const access = await accessTo(node, source, given, running?.targets.nodes);
+    const access = await accessTo(node, source, given, running?.targets);
     if (!isKnown) {
       const kinds = ['progress', 'copied', 'closed'] as const;
       await this.store(kinds.flatMap((kind) => [...allStored(view, kind).keys()].map((id) => storing(kind, id, null))));
@@ -174,13 +175,17 @@ export class Steps {
     const { view } = node.metadata;
     const bridging = stored(view, 'state');
     const commands = [storing('access', '', access), storing('source', '', source.shown)];
+    let isAnyServed = false;
     for (const vhost of bridging === null ? vhosts : []) {
       const progress =
         stored(view, 'progress', vhost) ?? ((await this.isSwitched(source, vhost)) ? SWITCHED : RELAYING);
       if (stored(view, 'progress', vhost) === null) commands.push(storing('progress', vhost, progress));
+      isAnyServed ||= progress.phase === 'serving';
       if (progress.phase !== 'serving' || stored(view, 'wish', vhost) !== null) continue;
       commands.push(storing('wish', vhost, PLAIN));
     }
+    if (accessOf(node) === null && obeysUsageRows(view) && !isAnyServed) commands.push(storing('unused', '', true));
+    else if (isAnyServed && stored(view, 'unused')) commands.push(storing('unused', '', null));
     // A client that Warren served before its virtual host is relayed would leave messages here.
     if (bridging === null) await this.store(commands);
     // The policies come first, so that each queue has its replicas before its first message.
@@ -312,14 +317,7 @@ export class Steps {
       ...live
         .filter(dropsUnacknowledged)
         .map((it) => `${quotedName(it)} would drop what its consumers hold: raise its delivery limit of 0`),
-      ...live
-        .filter(
-          (it) =>
-            !node.config.values.isRedeclarationRelaxed &&
-            typeOf(it) === 'classic' &&
-            node.metadata.view.get('queues', rowKey(it.vhost, it.name))?.type === 'quorum',
-        )
-        .map((it) => `${quotedName(it)} is a quorum queue only in Warren: set ${RELAXED} = true on every node`),
+      ...(await this.relaxConverted(live)),
       ...live
         .filter(({ state = '' }) => UNAVAILABLE.includes(state))
         .map((it) => `${quotedName(it)} ${it.state === 'minority' ? 'has no majority' : `is ${it.state}`}`),
@@ -328,9 +326,27 @@ export class Steps {
     return { refusal: applications.length + errors.length > 0 && refusal, delayQueues: live.filter(isDelayQueue) };
   }
 
+  /** Lets the applications go on declaring a queue as a classic one if it is a quorum queue here. Returns the errors. */
+  private async relaxConverted(live: Checked['live']): Promise<readonly string[]> {
+    const { metadata, config, broker } = this.node;
+    const converted = live.flatMap((it) => {
+      const copy = metadata.view.get('queues', rowKey(it.vhost, it.name));
+      return typeOf(it) === 'classic' && copy?.type === 'quorum' ? copy : [];
+    });
+    if (converted.length === 0 || config.values.isRedeclarationRelaxed) return [];
+    if (!obeysUsageRows(metadata.view)) {
+      const remedy = `set ${RELAXED} = true on every node`;
+      return converted.map((it) => `${quotedName(it)} is a quorum queue only in Warren: ${remedy}`);
+    }
+    const earlier = (stored(metadata.view, 'converted') ?? []).filter((id) => broker.topology.queuesById.has(id));
+    await this.store([storing('converted', '', [...new Set([...earlier, ...converted.map(({ id }) => id)])])]);
+    return [];
+  }
+
   /** A changed wish restarts its task, so a repeated command changes it only to give up the order. */
   private async storeWishes(request: EndRequest, vhosts: readonly string[], delayQueues: readonly QueueName[]) {
     const { side, isOrdered, isForced } = request;
+    if (side === 'warren' && stored(this.node.metadata.view, 'unused')) await this.store([storing('unused', '', null)]);
     for (const vhost of vhosts) {
       const givesUpOrder = !isOrdered && stored(this.node.metadata.view, 'wish', vhost)?.isOrdered === true;
       if (!this.isTurning(vhost, side) && !givesUpOrder) continue;

@@ -6,6 +6,8 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import amqp from 'amqplib';
 import mqtt from 'mqtt';
+import { runCli } from '../../../node/cli/run.ts';
+import { world } from '../../../node/host/warrenctl.ts';
 import { warrenctl } from '../../support/broker/warrenctl.ts';
 import { RawStompClient } from '../../support/stomp/client.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
@@ -14,14 +16,13 @@ import { type ApiNode, startApiNode } from '../management/support/api.ts';
 import { amqpLogin } from './logins.ts';
 import { startPair } from './relay-pair.ts';
 
-const RELAXED = 'quorum_queue.property_equivalence.relaxed_checks_on_redeclaration';
 const JOBS = '/api/queues/%2F/jobs';
 const PUBLISH = '/api/exchanges/%2F/amq.direct/publish';
 const MESSAGE = { routing_key: 'job', payload: 'x', payload_encoding: 'string', properties: {} };
 const SERVICES = ['management', 'amqp', 'mqtt', 'stomp'] as const;
 
 /** Starts a migration of the queue `jobs` with three messages, through a load balancer that `pointAt` moves. */
-async function migrating(t: TestContext, config: object = {}) {
+async function migrating(t: TestContext) {
   const lines: string[] = [];
   const write = (text: string) => void lines.push(text);
   const log = { debug: () => {}, info: write, warn: write, error: write };
@@ -34,7 +35,7 @@ async function migrating(t: TestContext, config: object = {}) {
     admin: true,
     log,
     plugins: ['rabbitmq_shovel'],
-    config: { ...metrics, ...config },
+    config: metrics,
   });
   const old = await startApiNode(t, protocols);
   await old.api.ok('PUT', JOBS, {});
@@ -70,7 +71,7 @@ async function migrating(t: TestContext, config: object = {}) {
   const urls = SERVICES.slice(1).flatMap((name, i) => [`--${name}-url`, `${name}://${clients[i]}`]);
   const start = () => control('migrate', 'start', `http://guest:guest@${api}`, ...urls);
   await start();
-  return { warren, old, control, start, balancer, lines };
+  return { warren, old, control, start, balancer, lines, address };
 }
 
 const countOf = async ({ api }: ApiNode) => (await api.ok('GET', JOBS)).messages;
@@ -95,6 +96,7 @@ async function mqttLogin({ node }: ApiNode, options: mqtt.IClientOptions): Promi
 
 test('after abort, Warren refuses all clients and its own shovels until the vhost is released', async (t) => {
   const { warren, old, control, lines } = await migrating(t);
+  await LOGINS['amqp']!(warren);
   assert.match(await control('migrate', 'abort'), /The migration has ended.*warrenctl migrate release/s);
   assert.match(await control('migrate', 'status'), /migrate release opens them:\n {2}'\/'/);
   for (const [name, logIn] of Object.entries(LOGINS)) {
@@ -116,7 +118,8 @@ test('after abort, Warren refuses all clients and its own shovels until the vhos
     });
     assert.deepEqual([status, /migrate release/.test(text)], [503, true], text);
   }
-  assert.equal((await warren.api.request('GET', JOBS)).status, 503);
+  for (const method of ['GET', 'DELETE']) assert.equal((await warren.api.request(method, JOBS)).status, 503);
+  await assert.rejects(control('delete_queue', 'jobs'), /migrate release/);
   const value = {
     'src-uri': old.amqpUrl,
     'src-queue': 'jobs',
@@ -134,6 +137,42 @@ test('after abort, Warren refuses all clients and its own shovels until the vhos
   assert.equal(await control('migrate', 'release'), "Warren serves '/'.\n");
   for (const logIn of Object.values(LOGINS)) await logIn(warren);
   await eventually(3, () => countOf(warren));
+});
+
+test('abort closes a vhost only if a client or a cutover has used Warren', async (t) => {
+  const { warren, old, control, start } = await migrating(t);
+  const isClosing = async () => /Warren refuses the clients/.test(await control('migrate', 'abort'));
+  await warren.api.request('POST', PUBLISH, MESSAGE); // an operator's attempt
+  assert.equal(await isClosing(), false);
+  for (const logIn of Object.values(LOGINS)) await logIn(warren);
+  assert.equal(await control('migrate', 'release', '-p', '/'), "Warren serves '/'.\n");
+
+  const shovel = '/api/parameters/shovel/%2F/fetch';
+  const value = { 'src-uri': 'amqp://', 'src-queue': 'jobs', 'dest-uri': old.amqpUrl, 'dest-queue': 'other' };
+  const uses = {
+    'a relayed client': () => mqttLogin(warren, {}),
+    'a refused shovel': async () => {
+      await warren.api.ok('PUT', shovel, { value });
+      await eventually(true, async () =>
+        /is in a migration/.test((await warren.api.request('GET', '/api/tasks')).text),
+      );
+      await warren.api.ok('DELETE', shovel);
+    },
+    'a cutover': () => control('migrate', 'finish', '-p', '/'),
+    'an earlier migration that has ended': () => control('migrate', 'finish').then(start),
+    'an earlier migration that was not released': async () => {
+      await LOGINS['amqp']!(warren);
+      await control('migrate', 'abort').then(start);
+    },
+  };
+  for (const [name, use] of Object.entries(uses)) {
+    await start();
+    await assert.rejects(control('migrate', 'release', '-p', '/'), /was not closed/);
+    await use();
+    assert.equal(await isClosing(), true, name);
+    await assert.rejects(LOGINS['amqp']!(warren), name);
+    await control('migrate', 'release');
+  }
 });
 
 test('abort does not succeed while Warren has messages from before the migration', async (t) => {
@@ -156,6 +195,7 @@ test('a new start opens an aborted vhost, and a later start opens what finish --
   const { warren, old, control, start } = await migrating(t);
   const limits = async ({ api }: ApiNode) => (await api.ok('GET', '/api/vhost-limits'))[0]?.value;
   await old.api.ok('PUT', '/api/vhost-limits/%2F/max-connections', { value: 50 });
+  await LOGINS['amqp']!(warren);
   await control('migrate', 'abort');
   await start();
   await LOGINS['amqp']!(warren);
@@ -235,7 +275,6 @@ test('changes in a relayed vhost are refused, because they would not reach the a
     ['POST', '/api/bindings/%2F/e/amq.direct/q/jobs', { routing_key: 'other' }],
     ['DELETE', '/api/bindings/%2F/e/amq.direct/q/jobs/job'],
     ['DELETE', `${JOBS}/contents`],
-    ['DELETE', JOBS],
     ['POST', '/api/definitions/%2F', { queues: [{ name: 'other', durable: true, auto_delete: false, arguments: {} }] }],
     ['GET', `${JOBS}/messages`],
     ['PUT', `${JOBS}/pause`],
@@ -246,20 +285,32 @@ test('changes in a relayed vhost are refused, because they would not reach the a
     const { status, text } = await warren.api.request(method, path, body);
     assert.deepEqual([status, /is in a migration/.test(text)], [503, true], `${method} ${path}: ${text}`);
   }
-  for (const command of ['purge_queue', 'delete_queue'])
-    await assert.rejects(control(command, 'jobs'), /is in a migration/);
+  await assert.rejects(control('purge_queue', 'jobs'), /is in a migration/);
   assert.equal(await countOf(old), 3);
 });
 
-for (const isRelaxed of [true, false]) {
-  test(`a queue that is declared again as a quorum queue ${isRelaxed ? 'keeps its bindings and applications' : 'needs the relaxed checks'}`, async (t) => {
-    const { warren, control } = await migrating(t, { [RELAXED]: isRelaxed });
-    await warren.api.ok('DELETE', `${JOBS}?copy=true`);
-    await warren.api.ok('PUT', `${JOBS}?copy=true`, { arguments: { 'x-queue-type': 'quorum' } });
-    if (!isRelaxed) return assert.rejects(control('migrate', 'finish'), /'jobs' is a quorum queue only in Warren/);
+test('the deletion of a copy says that the old broker keeps the queue, and the cutover declares it again', async (t) => {
+  const { warren, control, address } = await migrating(t);
+  let errors = '';
+  const writeErr = (text: string) => void (errors += text);
+  assert.equal(await runCli([...address, '-q', 'delete_queue', 'jobs'], { ...world, writeErr }), 0);
+  assert.match(errors, /only Warren's copy was deleted/);
+  await control('migrate', 'finish');
+  assert.equal(await countOf(warren), 3);
+});
+
+for (const query of ['', '?copy=true']) {
+  test(`a queue that PUT ${JOBS}${query} turns into a quorum queue keeps its bindings and applications`, async (t) => {
+    const { warren, control } = await migrating(t);
+    const quorum = { arguments: { 'x-queue-type': 'quorum' } };
+    await warren.api.ok('DELETE', JOBS + query);
+    await warren.api.ok('PUT', JOBS + query, quorum);
     await control('migrate', 'finish');
     const connection = await amqp.connect(warren.amqpUrl);
-    assert.equal((await (await connection.createChannel()).assertQueue('jobs')).messageCount, 3);
+    const channel = (await connection.createChannel()).on('error', () => {});
+    assert.equal((await channel.assertQueue('jobs')).messageCount, 3);
+    await channel.assertQueue('other', quorum);
+    await assert.rejects(channel.assertQueue('other'), /inequivalent arg 'x-queue-type'/);
     await connection.close();
     assert.deepEqual(await warren.api.ok('POST', PUBLISH, MESSAGE), { routed: true });
     assert.equal((await warren.api.ok('GET', JOBS)).type, 'quorum');

@@ -55,6 +55,18 @@ test('a TLS port that cannot be verified is given up only with --allow-plain-tex
   await (await warren.connectAmqps()).close();
 });
 
+test('Warren without a TLS port passes over one that it cannot verify, unless the migration uses it', async (t) => {
+  const warren = await startApiNode(t);
+  const old = await startApiNode(t, { config: { ...TLS, cluster_name: 'old' } });
+  const input = { step: 'start', url: `http://guest:guest@127.0.0.1:${old.api.port}` };
+  const { findings } = await warren.api.ok('POST', STEP, input);
+  assert.match(JSON.stringify(findings), /refuses their TLS clients.*The cutover moves the messages without TLS/);
+  await (await amqp.connect(warren.amqpUrl)).close();
+  const amqp_url = `amqps://127.0.0.1:${old.node.ports.amqps}?cacertfile=${authority.certFile}`;
+  await warren.api.ok('POST', STEP, { ...input, amqp_url });
+  assert.match((await warren.api.request('POST', STEP, input)).text, /Cannot reach the AMQP port amqps:/);
+});
+
 test('without a TLS port on the old broker, a TLS client is refused before its password is sent', async (t) => {
   const warren = await warrenWithTls(t);
   const { nodes } = await startOldCluster(t);

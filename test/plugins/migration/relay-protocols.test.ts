@@ -129,9 +129,6 @@ test('clients that cannot be relayed are told about the migration, until the doo
   await api.ok('PUT', '/api/queues/%2F/q', { durable: true });
   const message = { routing_key: 'q', payload: 'm', payload_encoding: 'string', properties: {} };
   const publish = () => api.request('POST', '/api/exchanges/%2F/amq.default/publish', message);
-  assert.match((await publish()).text, text);
-  const get = { count: 1, ackmode: 'ack_requeue_false', encoding: 'auto' };
-  assert.match((await api.request('POST', '/api/queues/%2F/q/get', get)).text, text);
   const posted = await new ApiClient(node.ports.httpPublish!).request('POST', '/%2f/amq.default/q?raw=true', 'm');
   assert.deepEqual([posted.status, text.test(posted.text)], [503, true]);
   await api.ok('GET', '/api/aliveness-test/%2F');

@@ -161,7 +161,9 @@ function redeclareRefusal(
   const table = definition.type === 'classic' ? request.arguments : argumentsOf(context, vhost, request);
   // As in RabbitMQ 4, a request without a type means classic. 3.13 needs that default in the vhost.
   const isRelaxed =
-    context.isRedeclarationRelaxed && definition.type === 'quorum' && isClassicType(findField(table, 'x-queue-type'));
+    definition.type === 'quorum' &&
+    context.isRedeclarationRelaxed(definition.id) &&
+    isClassicType(findField(table, 'x-queue-type'));
   if (definition.isExclusive ? !(isOurs && request.isExclusive) : request.isExclusive && !isRelaxed) {
     return resourceLocked(definition.name, definition.vhost);
   }

@@ -13,6 +13,7 @@ import type { UserDeclarations } from '../../../admin/objects/user-declarations.
 import type { BrokerOperations } from '../../../admin/operations.ts';
 import { DEFAULT_EXCHANGE_ALIAS, withoutLineEnds } from '../../../broker/base/names.ts';
 import { Refusal } from '../../../broker/base/refusal.ts';
+import type { RedeclarationStep } from '../../../broker/topology/copied-vhost.ts';
 import { flagOf } from '../../../http/list-query.ts';
 import { ApiError, type ApiRequest, badRequest, notAuthorised } from '../../../http/route.ts';
 
@@ -51,6 +52,22 @@ export async function changeAsUser<T>(
     if (error.kind === 'not-found') throw new ApiError(404, 'not_found', error.message);
     throw error.kind === 'unavailable' ? new ApiError(503, 'unavailable', error.message) : badRequest(error.message);
   }
+}
+
+/** Like `changeAsUser`, for a change that the copy of a virtual host may allow without `?copy=true`. */
+export async function redeclareAsUser<T>(
+  request: ApiRequest,
+  operations: BrokerOperations,
+  step: RedeclarationStep,
+  change: (declarations: UserDeclarations) => Promise<T>,
+): Promise<T> {
+  const copy = operations.objects.copiedVhosts.get(request.params['vhost'] ?? '');
+  return changeAsUser(
+    request,
+    operations,
+    change,
+    flagOf(request.query, 'copy') || (await copy?.allows(step)) === true,
+  );
 }
 
 /** Returns the exchange that a path names. In a path, the default exchange is called `amq.default`. */

@@ -53,6 +53,7 @@ export class Admission implements Relay {
   private readonly node: ServedNode;
   private readonly doors: () => ReadonlyMap<string, Door>;
   private readonly dialler: Dialler;
+  private readonly noteClient: () => Promise<boolean>;
   private readonly connections = new Map<RelayedConnection, RelayedClient>();
   /** The clients at closed doors. */
   private readonly waiting = new Set<() => void>();
@@ -63,8 +64,14 @@ export class Admission implements Relay {
   private offersPausedUntilMs = 0;
   private readonly ended = { receivedBytes: 0, sentBytes: 0 };
 
-  constructor(node: ServedNode, doors: () => ReadonlyMap<string, Door>, failover: Failover) {
+  constructor(
+    node: ServedNode,
+    doors: () => ReadonlyMap<string, Door>,
+    failover: Failover,
+    noteClient: () => Promise<boolean>,
+  ) {
     this.node = node;
+    this.noteClient = noteClient;
     this.doors = doors;
     this.dialler = new Dialler(node, failover);
   }
@@ -205,9 +212,10 @@ export class Admission implements Relay {
         : await this.askBoth(context, socket, credentials, target, isAcceptedThere);
     const problem = loginProblem ?? (await this.vhostProblem(login, vhost));
     const { upstream, welcome } = await enter();
-    if (client.isEnded || this.doors().get(vhost)?.state !== 'relayed' || !this.node.frontEnds.isListening) {
+    const isAccepting = (await this.noteClient()) && this.node.frontEnds.isListening;
+    if (client.isEnded || this.doors().get(vhost)?.state !== 'relayed' || !isAccepting) {
       upstream.socket.destroy();
-      if (!this.node.frontEnds.isListening) throw new Refusal('unavailable', 'this node accepts no clients');
+      if (!isAccepting) throw new Refusal('unavailable', 'this node accepts no clients');
       return client.isEnded;
     }
 

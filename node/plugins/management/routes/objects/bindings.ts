@@ -10,7 +10,14 @@ import { defaultBinding } from '../../../../admin/tables/table-operations.ts';
 import { Slices } from '../../../../base/slices.ts';
 import { listAnswer, objectAnswer, withoutPaging } from '../../../../http/list-query.ts';
 import { type Answer, type ApiRequest, badRequest, NO_CONTENT, notFound, type Route } from '../../../../http/route.ts';
-import { argumentsField, changeAsUser, exchangeName, listedVhosts, textField } from '../../objects/requests.ts';
+import {
+  argumentsField,
+  changeAsUser,
+  exchangeName,
+  listedVhosts,
+  redeclareAsUser,
+  textField,
+} from '../../objects/requests.ts';
 import { listedQueues } from './queues.ts';
 
 type Bindings = readonly BindingDefinition[];
@@ -101,7 +108,7 @@ async function bind(request: ApiRequest, operations: BrokerOperations): Promise<
     routingKey: textField(body, 'routing_key', ''),
     arguments: argumentsField(body),
   };
-  await changeAsUser(request, operations, (user) => user.bind(binding));
+  await redeclareAsUser(request, operations, { type: 'bind', binding }, (user) => user.bind(binding));
   // The location is relative to the path of the request.
   const location = [binding.destination, propertiesKey(binding)].map(encodeURIComponent).join('/');
   return { status: 201, headers: { location } };

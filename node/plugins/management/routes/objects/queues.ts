@@ -23,6 +23,7 @@ import {
   changeAsUser,
   declaredName,
   listedVhosts,
+  redeclareAsUser,
   textField,
 } from '../../objects/requests.ts';
 
@@ -79,7 +80,9 @@ export const queueRoutes: readonly Route[] = [
     handle: async (request, operations) => {
       const { name } = queueOf(request, operations);
       const conditions = { ifEmpty: flagOf(request.query, 'if-empty'), ifUnused: flagOf(request.query, 'if-unused') };
-      const count = await changeAsUser(request, operations, (user) => user.deleteQueue(name, conditions));
+      const count = await redeclareAsUser(request, operations, { type: 'delete' }, (user) =>
+        user.deleteQueue(name, conditions),
+      );
       return { ...NO_CONTENT, headers: { 'x-message-count': String(count ?? 'unknown') } };
     },
   },
@@ -216,6 +219,8 @@ async function declareQueue(request: ApiRequest, operations: BrokerOperations): 
   };
   const node = textField(body, 'node', '') || null;
   const isNew = operations.objects.declared.get('queues', rowKey(params['vhost'] ?? '', queue.name)) === null;
-  await changeAsUser(request, operations, (user) => user.declareQueue(queue, node));
+  await redeclareAsUser(request, operations, { type: 'declare', queue: queue.name }, (user) =>
+    user.declareQueue(queue, node),
+  );
   return isNew ? CREATED : NO_CONTENT;
 }
