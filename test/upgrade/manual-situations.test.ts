@@ -150,11 +150,11 @@ test('a migration from a broker that also has a TLS port with a private certific
   await assertServes(warren);
 });
 
-/** The manual of 0.12.0 advised this in words, and its cutover did not restore the bindings. */
 const api = (method: string, path: string, body: object) =>
   `curl -u guest:guest -X ${method} localhost:15672/api/${path} -d '${JSON.stringify(body)}'`;
 const CONVERSIONS = {
-  'as in the manual': () => commandsLike(/^curl .*\/queues\/%2F\/jobs\b/),
+  'as in the manual': () => commandsLike(/^warrenctl delete_queue jobs$|^curl .*\/queues\/%2F\/jobs\b/),
+  // The manual of 0.12.0 advised this in words, and its cutover did not restore the bindings.
   'with delete_queue, PUT and a binding': () => [
     'warrenctl delete_queue jobs',
     api('PUT', 'queues/%2F/jobs', { arguments: { 'x-queue-type': 'quorum' } }),

@@ -99,10 +99,10 @@ export class Selection {
       return false;
     };
     const own = saved.filter(({ name }) => name === queue && toQueue === queue);
-    const all = policies.map(policyOf);
+    const matching = policies.map(policyOf).filter((policy) => queuesWith(policy, [policy], own).length > 0);
     const isLacking = (policy: Row): boolean =>
       view.get('policies', rowKey(vhost, `${policy['name']}`)) === null &&
-      queuesWith(policyOf(policy), all, own).length > 0;
+      queuesWith(policyOf(policy), matching, own).length > 0;
     return {
       policies: policies.filter(isLacking),
       queues: queues.filter(({ name }) => name === queue).map((row) => ({ ...row, name: toQueue })),

@@ -71,7 +71,7 @@ export async function reopenSource({ metadata }: ServedNode, source: Source): Pr
 export function lastNotes({ metadata: { view } }: ServedNode, { side, isClosing }: EndRequest): readonly string[] {
   if (side === 'source' && abortedVhosts(view).length === 0) {
     return [
-      'No client has come to Warren, so it serves its copies of the virtual hosts. They have no link to the old broker.',
+      'No client has come to Warren, so it serves its copies of the virtual hosts. Messages sent to them stay on Warren.',
     ];
   }
   if (side === 'source') {

@@ -49,11 +49,13 @@ async function start(context: TestContext, config: StartNodeOptions['config'] = 
       context.after(() => connection.destroy());
       return connection.openChannel();
     },
-    /** The stored rows, without the fields that belong to one cluster, and the queues that tasks declare later. */
+    /** The stored rows, without what belongs to one cluster, and the queues that tasks declare later. */
     rows: () =>
       TABLES.map((table) => {
         const common = { id: 0, leader: '', replication: null, user: '', order: 0, ttlSinceMs: 0 };
-        const rows = [...parts.metadata.view.rows(table)].filter((row) => !(table === 'queues' && 'exchange' in row));
+        const rows = [...parts.metadata.view.rows(table)]
+          .filter((row) => !(table === 'queues' && 'exchange' in row))
+          .filter((row) => !('component' in row && row.component === 'restore'));
         return new Map(rows.map((row) => [keyOfRow(table, row), { ...row, ...common }]));
       }),
   };
