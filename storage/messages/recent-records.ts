@@ -40,6 +40,8 @@ export class RecentRecords {
   private records: RecentRecord[] = [];
   /** Index of the oldest record; those before it were removed. */
   private start = 0;
+  /** The removed records that still have a place in the array. */
+  private removedCount = 0;
 
   constructor(budget: RecentBudget) {
     this.budget = budget;
@@ -74,17 +76,18 @@ export class RecentRecords {
     const record = this.records[this.start];
     if (record === undefined) return null;
     this.records[this.start++] = REMOVED;
-    this.budget.bytes -= bytesOf(record);
-    this.pack();
+    this.drop(record);
     return record;
   }
 
-  private pack(): void {
+  /** Removes a record whose messages are all settled. It may be anywhere behind an old one whose message stays. */
+  drop(removed: RecentRecord): void {
+    this.budget.bytes -= bytesOf(removed);
     while (this.start < this.records.length && this.records[this.start]!.live === 0)
       this.records[this.start++] = REMOVED;
-    if (this.start < 64 || this.start * 2 < this.records.length) return;
-    this.records = this.records.slice(this.start);
-    this.start = 0;
+    if (++this.removedCount < 64 || this.removedCount * 2 < this.records.length) return;
+    this.records = this.records.filter(({ live }) => live > 0);
+    this.start = this.removedCount = 0;
   }
 
   /** Returns the record that contains a live message. */
@@ -99,12 +102,6 @@ export class RecentRecords {
       else high = middle - 1;
     }
     return this.records[low]!;
-  }
-
-  /** Removes a record whose messages are all settled. */
-  drop(record: RecentRecord): void {
-    this.budget.bytes -= bytesOf(record);
-    if (record === this.records[this.start]) this.pack();
   }
 }
 
