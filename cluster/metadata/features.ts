@@ -44,6 +44,10 @@ const FEATURES = {
   large_message_lane: { level: 3, description: 'Large messages between nodes do not delay those of other queues' },
   link_probes: { level: 2, description: 'Links between nodes notice lost packets on each connection' },
   lone_leaders: { level: 16, description: 'A classic queue goes on delivering while a mirror does not answer' },
+  migration_records: {
+    level: 18,
+    description: 'A migration records its converted queues, and whether a client has come',
+  },
   mirrored_transient_queues: { level: 13, description: 'Policies also mirror queues that are not durable' },
   mqtt_sessions: { level: 3, description: 'Persistent sessions, wills and shared subscriptions of MQTT' },
   node_zones: { level: 11, description: 'Replicas are spread over the zones of the nodes' },

@@ -9,7 +9,6 @@
  */
 import type { Command } from '../../../cluster/metadata/commands.ts';
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
-import { hasFeature } from '../../../cluster/metadata/features.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { SourceCluster } from './failover.ts';
 import type { Door, Targets } from './relays.ts';
@@ -75,9 +74,9 @@ interface Rows {
   /** The URL of the old broker, without credentials. It outlives a migration, like `progress` and `copied`. */
   readonly source: string;
   readonly cluster: SourceCluster;
-  /** No client has come to Warren in this migration, and no cutover has begun. Earlier releases do not store it. */
+  /** No client has come to Warren in this migration, and no cutover has begun. Needs the feature `migration_records`. */
   readonly unused: true;
-  /** The ids of the quorum queues that were classic ones on the old broker. It outlives a migration. */
+  /** The ids of the quorum queues that were classic ones on the old broker. It needs that feature too, and outlives a migration. */
   readonly converted: readonly number[];
   readonly wish: Wish;
   readonly progress: Progress;
@@ -113,11 +112,6 @@ export function allStored<Kind extends keyof Rows>(view: MetadataView, kind: Kin
 export function storing<Kind extends keyof Rows>(kind: Kind, id: string, value: Rows[Kind] | null): Command {
   if (value === null) return { type: 'delete-parameter', ...nameOf(kind, id) };
   return { type: 'put-parameter', parameter: { ...nameOf(kind, id), value, user: '' } };
-}
-
-/** Returns true if all nodes obey the rows `unused` and `converted`. They came with the same release as this feature. */
-export function obeysUsageRows(view: MetadataView): boolean {
-  return hasFeature(view, 'stalled_task_owners');
 }
 
 /** Returns the virtual hosts that refuse clients. A `progress` comes from a later `start`, which may be that of 0.12. */

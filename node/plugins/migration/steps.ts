@@ -19,7 +19,6 @@ import { clusterOf, hostOfNode, isSameCluster } from './nodes.ts';
 import {
   type Access,
   allStored,
-  obeysUsageRows,
   type QueueName,
   quotedName,
   RELAYING,
@@ -184,7 +183,8 @@ export class Steps {
       if (progress.phase !== 'serving' || stored(view, 'wish', vhost) !== null) continue;
       commands.push(storing('wish', vhost, PLAIN));
     }
-    if (accessOf(node) === null && obeysUsageRows(view) && !isAnyServed) commands.push(storing('unused', '', true));
+    if (accessOf(node) === null && hasFeature(view, 'migration_records') && !isAnyServed)
+      commands.push(storing('unused', '', true));
     else if (isAnyServed && stored(view, 'unused')) commands.push(storing('unused', '', null));
     // A client that Warren served before its virtual host is relayed would leave messages here.
     if (bridging === null) await this.store(commands);
@@ -334,7 +334,7 @@ export class Steps {
       return typeOf(it) === 'classic' && copy?.type === 'quorum' ? copy : [];
     });
     if (converted.length === 0 || config.values.isRedeclarationRelaxed) return [];
-    if (!obeysUsageRows(metadata.view)) {
+    if (!hasFeature(metadata.view, 'migration_records')) {
       const remedy = `set ${RELAXED} = true on every node`;
       return converted.map((it) => `${quotedName(it)} is a quorum queue only in Warren: ${remedy}`);
     }
