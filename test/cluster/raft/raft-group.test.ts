@@ -255,7 +255,10 @@ for (const [role, isSentFirst] of [
   ['learner', false],
 ] as const) {
   test(`an entry goes to a ${role} ${isSentFirst ? 'during' : 'after'} the leader's sync, and is committed after it`, () => {
-    const [a, b] = [new Member('a', new SimDisk(), { founds: true }), new Member('b', new SimDisk(), { founds: false })];
+    const [a, b] = [
+      new Member('a', new SimDisk(), { founds: true }),
+      new Member('b', new SimDisk(), { founds: false }),
+    ];
     const members = new Map(Object.entries({ a, b }));
     converse(members);
     assert.equal(a.group.proposeMembership({ type: 'add-learner', nodeId: 'b' }), null);

@@ -5,7 +5,7 @@ import { Session } from 'node:inspector/promises';
 /** A run allocates at least 50 MB, so the error of the sum is below 1 %. */
 const SAMPLE_BYTES = 2048;
 
-/** Returns the bytes by the function that has allocated them. Functions of Node.js count for their callers. */
+/** Returns the bytes by the function that has allocated them. Node.js counts for its callers, as do the codecs of clients. */
 export async function allocationsOf(run: () => Promise<void>): Promise<ReadonlyMap<string, number>> {
   const session = new Session();
   session.connect();
@@ -18,7 +18,8 @@ export async function allocationsOf(run: () => Promise<void>): Promise<ReadonlyM
   const bytes = new Map<string, number>();
   const add = ({ callFrame, selfSize, children }: HeapProfiler.SamplingHeapProfileNode, caller: string): void => {
     const [, file] = /\/dist\/(.*)\.js$/.exec(callFrame.url) ?? [];
-    const owner = file === undefined ? caller : `${file} ${callFrame.functionName}`;
+    const isLibrary = file === undefined || (file.startsWith('proto/') && caller.startsWith('test/'));
+    const owner = isLibrary ? caller : `${file} ${callFrame.functionName}`;
     if (!owner.startsWith('test/')) bytes.set(owner, (bytes.get(owner) ?? 0) + selfSize);
     for (const child of children) add(child, owner);
   };
