@@ -1,4 +1,5 @@
-// Starts a cluster on this machine, for trying Warren out. `npm run cluster -- --help` lists the options.
+// `warren cluster`: starts a cluster on this machine, for trying Warren out. `--help` lists the options. The packages
+// contain this file and `demo/`, but no other file of this folder.
 //
 // Each node is a process with its own folder and free ports. When all nodes are ready, the script prints example
 // commands. Ctrl-C stops the nodes, and SIGUSR2 (on Windows, the Enter key) restarts those that have exited. Running the
@@ -15,16 +16,17 @@ import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 
 const ownProgram = fileURLToPath(new URL('../bin/warren', import.meta.url));
-// A build without the plugin refuses the settings of STOMP.
-const isBuilt = (setting) =>
-  !/^(web_)?stomp\./.test(setting) || existsSync(new URL('../node/plugins/stomp', import.meta.url));
+const isCheckout = existsSync(new URL('../node', import.meta.url));
+// A checkout without the plugin refuses the settings of STOMP.
+const hasStomp = !isCheckout || existsSync(new URL('../node/plugins/stomp', import.meta.url));
+const isBuilt = (setting) => hasStomp || !/^(web_)?stomp\./.test(setting);
 const isWindows = process.platform === 'win32';
-const restartCommand = isWindows ? 'the Enter key' : `kill -USR2 ${process.pid}`;
+const restartCommand = isWindows ? 'press Enter in the terminal of the cluster' : `kill -USR2 ${process.pid}`;
 // On Windows, the time that the nodes get to stop after Ctrl-C.
 const stopMsMax = 30_000;
 const nodesMax = 9;
@@ -37,7 +39,8 @@ const httpServices = { management: 'management', prometheus: 'prometheus', webMq
 // process id separates clusters that start at the same time.
 const firstPeerPort = 16_000 + (process.pid % 1000) * nodesMax;
 
-const usage = `Usage: npm run cluster -- [OPTION]...
+const usage = `Usage: warren cluster [OPTION]...
+       npm run cluster -- [OPTION]...    in a checkout
 
 Starts a cluster on this machine. Ctrl-C stops it.
 
@@ -47,7 +50,7 @@ Starts a cluster on this machine. Ctrl-C stops it.
   --set KEY=VALUE    a setting for every node; can be repeated
   --zones A,B,...    the zone of each node (node_tags.az)
   --ready-file FILE  receives the names, process ids and ports of the nodes as JSON
-  --program FILE     runs this program instead of bin/warren
+  --program FILE     runs this program for each node instead of warren
   -h, --help         shows this text`;
 
 const values = readOptions();
@@ -227,12 +230,12 @@ function start(node, plan, cookieFile, ports = {}) {
           `stream.listeners.tcp.default=127.0.0.1:${ports.stream ?? 0}`,
           'warren.http_publish.ip=127.0.0.1',
           `warren.http_publish.port=${ports.httpPublish ?? 0}`,
+          `cluster.start_command=${restartCommand}`,
         ]
       : []),
     'log.console.level=warning',
     // The demo has no spare node. The long timeout prevents a busy machine from looking like a second node failure.
     ...(values.demo ? ['cluster.node_timeout=10000'] : []),
-    ...(values.demo && !isWindows ? [`cluster.start_command=${restartCommand}`] : []),
     ...(zone ? [`node_tags.az=${zone}`] : []),
     ...values.set,
   ];
@@ -285,19 +288,25 @@ function explain(nodes) {
       `  ${nodeName}: amqp://localhost:${ports.amqp}, mqtt://localhost:${ports.mqtt}, stomp://localhost:${ports.stomp}, http://127.0.0.1:${ports.management}, process ${pid}`,
   );
   console.log(`A cluster of ${nodes.length}, in ${root}:\n${lines.join('\n')}\n`);
-  const [bin, kill] = isWindows ? ['node bin', 'taskkill /f /pid'] : ['bin', 'kill -9'];
-  const control = `${bin}/warrenctl --cookie-file ${first.cookieFile} --data-dir ${folderOf(first.nodeName)}`;
+  const kill = isWindows ? 'taskkill /f /pid' : 'kill -9';
+  const control = `${commandOf('warrenctl')} --cookie-file ${first.cookieFile} --data-dir ${folderOf(first.nodeName)}`;
   console.log(`Its queues are there on every node, whichever you connect to. Things to try:
 
   ${control} cluster_status
   ${control} list_queues name pid messages state
   curl -u guest:guest http://127.0.0.1:${first.ports.management}/api/overview
   http://127.0.0.1:${first.ports.webStomp}/examples/ in a browser: STOMP and MQTT over WebSocket
-  ${bin}/warren perf --uri amqp://localhost:${first.ports.amqp} --duration 5
+  ${commandOf('warren')} perf --uri amqp://localhost:${first.ports.amqp} --duration 5
   ${kill} ${nodes.at(-1).pid}      a node dies: the others say so, and go on
   ${restartCommand}    it is started again
 
 Ctrl-C stops all of them.`);
+}
+
+/** Returns what the user types to run one of Warren's programs. */
+function commandOf(name) {
+  if (isCheckout) return `${isWindows ? 'node ' : ''}${relative('.', join(ownProgram, '..', name))}`;
+  return process.env.npm_command === 'exec' ? `npx ${name}` : name;
 }
 
 async function stop(code) {

@@ -23,6 +23,8 @@ import { exitWithUsage, readOptions } from './options.mjs';
 const checkout = fileURLToPath(new URL('../..', import.meta.url));
 const ours = [
   'bin',
+  'deploy/cluster.mjs',
+  'deploy/demo',
   'dist/lib',
   'dist/licences',
   'dist/sbom.cdx.json',

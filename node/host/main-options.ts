@@ -81,7 +81,9 @@ function texts(value: unknown): readonly string[] {
 export function usageText(): string {
   const lines = [
     'Usage: warren [options]',
-    '       warren perf [options]    measures a broker under load; see warren perf --help',
+    '       warren cluster [options]    starts a cluster on this machine; see warren cluster --help',
+    '       warren perf [options]       measures a broker under load; see warren perf --help',
+    "       warren link-tools           adds rabbitmqctl and RabbitMQ's other program names",
     '',
     'Starts one node. Clients written for RabbitMQ connect to localhost:5672.',
     '',

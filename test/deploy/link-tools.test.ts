@@ -1,6 +1,6 @@
 /** The packages install the names of RabbitMQ's tools without touching the programs of other packages. */
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
@@ -34,6 +34,24 @@ test('tools are linked and removed again, unless another package has them', () =
     };
     assert.deepEqual([run(), run('--remove')], [linked, left], foreign);
     assert.equal(readFileSync(join(root, foreign), 'utf8'), 'foreign');
+  }
+});
+
+test('warren link-tools uses the folder of the PATH that has warren, and names each reason why it cannot link', () => {
+  const bin = temporaryFolder('tools');
+  const warren = join(repositoryRoot, 'bin/warren');
+  symlinkSync(warren, join(bin, 'warren'));
+  for (const [words, PATH, code, text] of [
+    [[], '', 64, /not on the PATH, expected the folder of warrenctl/],
+    [['--delete'], bin, 64, /unexpected argument --delete/],
+    [[bin, 'other'], bin, 64, /unexpected argument other/],
+    [[join(bin, 'missing')], bin, 1, /no such file or directory.*missing/],
+    [[], bin, 0, /has rabbitmq-diagnostics, /],
+  ] as const) {
+    const { status, output } = spawnSync(process.execPath, [warren, 'link-tools', ...words], { env: { PATH } });
+    assert.equal(status, code);
+    assert.match(output.join(''), text);
+    assert.deepEqual(readdirSync(bin).sort(), [...(code === 0 ? ALL : []), 'warren']);
   }
 });
 

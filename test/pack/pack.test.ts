@@ -13,6 +13,7 @@ import { brokenLinks } from '../support/broken-links.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 import { usePrefixExchange } from './plugin-in-cluster.ts';
+import { README, runReadmeJob } from './readme-job.ts';
 
 const packagesMax = 124;
 const stepTimeoutMs = 180_000;
@@ -88,6 +89,7 @@ test('the package contains programs, declarations, documentation and licences, a
     'SECURITY.md',
     'bin/warren',
     'bin/warrenctl',
+    'deploy/demo/shop.mjs',
     'dist/lib/index.js',
     'dist/types/node/index.d.ts',
     'dist/licences/@coaty-consensus.raft.txt',
@@ -96,7 +98,7 @@ test('the package contains programs, declarations, documentation and licences, a
     assert.ok(files.includes(name), `${name} is not in the package`);
   }
   const expected =
-    /^(bin|dist\/(lib|types|licences)|docs|examples|proto\/peer)\/|^(package\.json|dist\/sbom\.cdx\.json|bench\/.*\.(md|svg)|[A-Z]+(\.md)?)$/;
+    /^(bin|deploy\/demo|dist\/(lib|types|licences)|docs|examples|proto\/peer)\/|^(package\.json|deploy\/cluster\.mjs|dist\/sbom\.cdx\.json|bench\/.*\.(md|svg)|[A-Z]+(\.md)?)$/;
   assert.deepEqual(
     files.filter((name) => !expected.test(name)),
     [],
@@ -122,27 +124,35 @@ test('the installed documentation has no broken link', () => {
   assert.deepEqual(brokenLinks(installed), []);
 });
 
-test('a global installation has all commands, and npm removes them, but not a program of another package', () => {
+test("the README's commands install all programs and run its first example, and npm removes only these programs", async (context) => {
   const prefix = join(folder, 'global');
   const programs = join(prefix, 'bin');
   mkdirSync(programs, { recursive: true });
   writeFileSync(join(programs, 'rabbitmqadmin'), 'foreign');
   // This PATH hides a RabbitMQ that the machine may have.
-  const PATH = join(folder, 'path');
-  mkdirSync(PATH);
+  const others = join(folder, 'path');
+  mkdirSync(others);
   for (const name of ['node', 'npm', 'sh', 'dirname']) {
-    symlinkSync(run(folder, 'sh', ['-c', `command -v ${name}`]).trim(), join(PATH, name));
+    symlinkSync(run(folder, 'sh', ['-c', `command -v ${name}`]).trim(), join(others, name));
   }
-  const npm = (...words: readonly string[]) =>
-    run(folder, 'npm', [...words, '-g', '--prefix', prefix, ...quiet], { PATH });
-  npm('install', tarball);
-  assert.deepEqual(
-    readdirSync(programs),
-    readdirSync(join(repositoryRoot, 'bin')).filter((name) => !name.endsWith('.mjs')),
+  const variables = { PATH: `${programs}:${others}`, npm_config_prefix: prefix, npm_config_prefer_offline: 'true' };
+  /** Returns the names of the programs afterwards. */
+  const type = (script: string): readonly string[] => {
+    run(folder, 'sh', ['-euc', script], variables);
+    return readdirSync(programs);
+  };
+  const all = readdirSync(join(repositoryRoot, 'bin')).filter((name) => !name.endsWith('.mjs'));
+  assert.deepEqual(type(/^ {4}npm pack\n(.*?)\n\n/ms.exec(README)![1]!), all);
+  assert.deepEqual(type('warren link-tools --remove'), ['rabbitmqadmin', 'warren', 'warrenctl']);
+  assert.deepEqual(type('warren link-tools'), all);
+  assert.equal(run(folder, 'rabbitmqctl', ['version'], variables), '3.13.7\n');
+
+  await context.test('a queue survives a killed node, and the advice of explain starts that node', (job) =>
+    runReadmeJob(job, { ...environment(), ...variables }),
   );
-  assert.equal(run(folder, join(programs, 'rabbitmqctl'), ['version'], { PATH }), '3.13.7\n');
-  npm('uninstall', 'warren-mq');
-  assert.deepEqual([readdirSync(programs), readdirSync(join(prefix, 'lib/node_modules'))], [['rabbitmqadmin'], []]);
+
+  assert.deepEqual(type('npm uninstall -g warren-mq'), ['rabbitmqadmin']);
+  assert.deepEqual(readdirSync(join(prefix, 'lib/node_modules')), []);
   assert.equal(readFileSync(join(programs, 'rabbitmqadmin'), 'utf8'), 'foreign');
 });
 

@@ -98,7 +98,7 @@ test('a node is removed only when it is down and other nodes have all its messag
   assert.match(await refusal(), /could lose messages of queue 'only'/);
   assert.match(
     await control(a, 'explain', 'cluster'),
-    /^Needs attention: 3 nodes, 1 queue\.\n.*Start the node: ssh localhost /s,
+    /^Needs attention: 3 nodes, 1 queue\.\n.*Start the node: kill -USR2 \d+/s,
   );
 
   await control(c, 'start_app');
