@@ -2,7 +2,7 @@
 # See docs/operating/deployment.md.
 
 # The name of the resources. Default: the name of the release. As a subchart, set one of them before the installation.
-# nameOverride is appended to the name of the release, and fullnameOverride replaces it.
+# nameOverride is appended to the name of the release, and fullnameOverride replaces it. At most 52 characters in all.
 nameOverride: ''
 fullnameOverride: ''
 # Labels for all resources and pods. Selectors and volume claims do not get them, so they can be changed later.

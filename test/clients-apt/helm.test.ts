@@ -13,7 +13,7 @@ import { moduleText } from '../plugin-host/support.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
-import { chart, find, render } from './support/chart.ts';
+import { chart, find, podOf, render } from './support/chart.ts';
 
 test('the default values give the plain manifests', () => {
   const byName = (resources: readonly Resource[]) =>
@@ -89,9 +89,18 @@ test('each change of the configuration restarts the pods', () => {
   assert.equal(new Set(pods.map((pod) => JSON.stringify(pod))).size, changes.length);
 });
 
+test('numbers in labels and annotations keep their digits', () => {
+  const given = { build: 1234567, time: 20270131030000, share: 1.5, on: true, text: '1e6' };
+  const texts = { build: '1234567', time: '20270131030000', share: '1.5', on: 'true', text: '1e6' };
+  const { metadata } = podOf(render({ commonLabels: given, podAnnotations: given }));
+  assert.deepEqual([metadata.labels, metadata.annotations], [{ ...texts, 'app.kubernetes.io/name': 'mq' }, texts]);
+});
+
 test('wrong values are refused', () => {
   for (const [values, message] of [
     [{ replica: 5 }, /replica/],
+    [{ fullnameOverride: 'n'.repeat(53) }, /has 53 characters, expected at most 52/],
+    [{ nameOverride: 'n'.repeat(50) }, /mq-n+ has 53 characters/],
     [{ pluginFiles: { 'warren.conf': '' } }, /warren\.conf/],
     [{ replicas: 1, foundingReplicas: 3 }, /replicas is 1, expected at least foundingReplicas \(3\)/],
     [{ policies: [{ name: 'ha', definition: {} }] }, /pattern/],

@@ -9,6 +9,24 @@ pods that a rollout has not replaced yet.
 {{- .Values.fullnameOverride | default (list .Release.Name .Values.nameOverride | compact | join "-") -}}
 {{- end }}
 
+{{- /*
+The number of pods. Helm 4 refuses to change a field that another program has set, as `kubectl scale` does. That number
+is therefore kept until the value `replicas` changes. An annotation has its previous value, unless that was the default.
+Helm 3 does not use the operation Apply, and always sets the value.
+*/}}
+{{- define "warren.replicas" -}}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "warren.name" .) }}
+{{- $isApplied := false }}
+{{- $isScaled := false }}
+{{- range dig "metadata" "managedFields" list $set }}
+{{- if eq .manager "helm" }}{{ $isApplied = or $isApplied (eq .operation "Apply") }}
+{{- else if hasKey (dig "fieldsV1" "f:spec" dict .) "f:replicas" }}{{ $isScaled = true }}
+{{- end }}
+{{- end }}
+{{- $isUnchanged := eq (int .Values.replicas) (int (dig "metadata" "annotations" "values/replicas" 3 $set)) }}
+{{- if and $isApplied $isScaled $isUnchanged }}{{ $set.spec.replicas }}{{ else }}{{ int .Values.replicas }}{{ end }}
+{{- end }}
+
 {{- define "warren.image" -}}
 {{- $image := .Values.image }}
 {{- $version := ternary (print ":" ($image.tag | default .Chart.AppVersion)) (print "@" $image.digest) (empty $image.digest) -}}
@@ -83,9 +101,12 @@ securityContext: {{ toJson $context }}
 securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }
 {{- end }}
 
-{{- /* Prints a map as fields with string values, as labels and annotations need them. */}}
+{{- /*
+Prints a map as fields with string values, as labels and annotations need them. Helm reads each number of a file as a
+float, which `quote` would print with an exponent.
+*/}}
 {{- define "warren.strings" -}}
 {{- range $key, $value := . }}
-{{ quote $key }}: {{ quote $value }}
+{{ quote $key }}: {{ ternary (toJson $value) $value (kindIs "float64" $value) | quote }}
 {{- end }}
 {{- end }}

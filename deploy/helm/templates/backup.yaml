@@ -6,7 +6,7 @@
 {{- fail "backup is enabled and config has cluster.tls, expected clusterTls.secretName instead" }}
 {{- end }}
 {{- $addresses := list }}
-{{- range until (int (max .Values.replicas 1)) }}
+{{- range until (int (max (include "warren.replicas" .) 1)) }}
 {{- $addresses = append $addresses (printf "%s-%d.%s-nodes:%d" $name . $name (ternary 25672 25671 (empty $hasTls))) }}
 {{- end }}
 apiVersion: batch/v1

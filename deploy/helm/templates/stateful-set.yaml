@@ -9,8 +9,12 @@ kind: StatefulSet
 metadata:
   name: {{ quote $name }}
   labels: {{- include "warren.labels" (list $ $name dict) | indent 4 }}
+  {{- if ne (int .Values.replicas) 3 }}
+  annotations:
+    values/replicas: {{ int .Values.replicas | quote }}
+  {{- end }}
 spec:
-  replicas: {{ int .Values.replicas }}
+  replicas: {{ include "warren.replicas" . }}
   serviceName: {{ $name }}-nodes
   podManagementPolicy: Parallel
   persistentVolumeClaimRetentionPolicy:

@@ -2,6 +2,7 @@
  * The machines of a Kubernetes cluster. A pod gets its own files, its volumes, and a network namespace with another
  * address at each start. Persistent volumes are folders that outlast their pods. The caller decides which pods run.
  */
+import { execFileSync } from 'node:child_process';
 import { chmodSync, chownSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Pod, Volume } from 'kubernetes-types/core/v1.js';
@@ -103,12 +104,12 @@ export class Worker {
 
   /** Returns the folder of the volume, with the owners and modes that a kubelet sets for an fsGroup. */
   private prepare(volume: Volume, pod: Pod, sources: Sources): string {
-    const group = pod.spec!.securityContext?.fsGroup ?? 0;
+    const { fsGroup: group = 0, fsGroupChangePolicy = 'Always' } = pod.spec!.securityContext ?? {};
     const claim = volume.persistentVolumeClaim?.claimName;
     if (claim !== undefined) {
       const folder = this.volumeOf(claim);
-      if (existsSync(folder)) return folder;
-      mkdirSync(folder);
+      if (!existsSync(folder)) mkdirSync(folder);
+      else if (fsGroupChangePolicy === 'Always') execFileSync('chmod', ['-R', 'ug+rwX', folder]);
       return give(folder, group, 0o2775);
     }
     const files = filesOf(volume, pod, sources);

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { readdirSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from 'node:tls';
 import { patiently } from '../../../chaos/patiently.ts';
@@ -12,9 +12,10 @@ import { TestAuthority } from '../../../support/certificates.ts';
 import { repositoryRoot } from '../../../support/repository-root.ts';
 import { type Act, COMMON_ACTS, SECRET, STATUS_MS, urlOf } from '../rehearsal.ts';
 import { type ChartLife, RELEASE, versionOf } from './chart-life.ts';
-import { CORE } from './control-plane.ts';
+import { replaceRabbitPod } from './rabbit-pod.ts';
 
 const PEER_PORT = 25672;
+const NAME_CHARS_MAX = 52;
 
 export const ACTS: readonly Act<ChartLife>[] = [
   { key: 'upgrade', name: 'upgrade from the previous release', run: upgrade },
@@ -22,10 +23,18 @@ export const ACTS: readonly Act<ChartLife>[] = [
   { key: 'upgrade', name: 'second upgrade', run: upgrade },
   { key: 'upgrade', name: 'the feature flags are enabled', run: enableFeatures },
   ...COMMON_ACTS,
+  { key: 'kubectl', name: 'an upgrade keeps the pod that kubectl scale has added', members: 4, run: scaleWithKubectl },
+  { key: 'kubectl', name: 'the value replicas takes over again', run: scaleWithHelmAgain },
   { key: 'cookie', name: 'the cookie is rotated', run: rotateCookie },
   { key: 'tls', name: 'TLS between the nodes is turned on', run: turnOnTls },
   { key: 'backup', name: 'a backup of the CronJob is restored into a new release', run: restoreBackup },
   { key: 'password', name: 'a release whose Secret lacks the password does not start', run: installWithoutPassword },
+  {
+    key: 'names',
+    name: 'the longest name and a numeric label work, and a longer name is refused',
+    run: installLongName,
+  },
+  { key: 'image', name: "a pod with RabbitMQ's volume and an fsGroup is replaced", run: replaceRabbitPod },
   { key: 'backlog', name: 'the backlog is complete', run: (life) => life.backlog.expectAt(urlOf(life.port)) },
 ];
 
@@ -47,6 +56,19 @@ async function rollBack(life: ChartLife): Promise<void> {
 async function enableFeatures(life: ChartLife): Promise<void> {
   await life.control('enable_feature_flag', 'all');
   assert.deepEqual(await disabledFeatures(life), []);
+}
+
+async function scaleWithKubectl(life: ChartLife): Promise<void> {
+  await life.plane.run('kubectl', 'scale', `statefulset/${RELEASE}`, '--replicas=4');
+  await life.rolledOut(RELEASE);
+  await life.upgrade();
+}
+
+/** A changed value is never ignored: the upgrade applies it, or fails. */
+async function scaleWithHelmAgain(life: ChartLife): Promise<void> {
+  await life.upgrade({ replicas: 4 });
+  await assert.rejects(life.upgrade({ replicas: 3 }), /conflict.*\.spec\.replicas/s);
+  await life.upgrade({ replicas: 3 }, '--force-conflicts');
 }
 
 async function rotateCookie(life: ChartLife): Promise<void> {
@@ -79,8 +101,7 @@ async function turnOnTls(life: ChartLife): Promise<void> {
 async function restoreBackup(life: ChartLife): Promise<void> {
   const { plane, kubelet, backlog } = life;
   const [claimName, job, copy] = ['backups', 'first-backup', 'copy'];
-  const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
-  await plane.call('POST', `${CORE}/persistentvolumeclaims`, { metadata: { name: claimName }, spec });
+  await life.createClaim(claimName);
   await life.upgrade({ backup: { enabled: true, claimName } });
   await backlog.add(urlOf(life.port));
   await plane.run('kubectl', 'create', 'job', job, `--from=cronjob/${RELEASE}-backup`);
@@ -93,6 +114,9 @@ async function restoreBackup(life: ChartLife): Promise<void> {
   const volume = life.worker.volumeOf(claimName);
   const files = readdirSync(volume);
   assert.match(files.join(), /^warren_\w+\.backup$/);
+  // The namespace must admit the manual's pod for reading the claim. The worker lacks its image, so it is not stored.
+  const manual = readFileSync(join(repositoryRoot, 'docs/operating/backup.md'), 'utf8');
+  await plane.run('sh', '-c', /^kubectl run .*? -- .*?$/ms.exec(manual)![0].replace(' -- ', ' --dry-run=server -- '));
 
   await life.setSecret(copy, { ...SECRET, cookie: 'of the copy' });
   await life.apply(copy, {});
@@ -116,6 +140,16 @@ async function installWithoutPassword(life: ChartLife): Promise<void> {
     return (pod()?.restarts ?? 0) > 0;
   });
   assert.match(pod()!.log, /key\W+password/);
+  await life.uninstall(release);
+}
+
+async function installLongName(life: ChartLife): Promise<void> {
+  const release = 'n'.repeat(NAME_CHARS_MAX);
+  await assert.rejects(life.apply(`${release}n`, {}), /has 53 characters, expected at most 52/);
+  await life.setSecret(release, SECRET);
+  await life.apply(release, { replicas: 1, commonLabels: { build: 1234567 } });
+  await life.rolledOut(release);
+  assert.equal((await life.podsOf('build=1234567')).length, 1);
   await life.uninstall(release);
 }
 

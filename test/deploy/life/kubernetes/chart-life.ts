@@ -103,17 +103,31 @@ export class ChartLife implements Deployment {
   }
 
   /** Upgrades `warren` to the chart of this checkout, and waits for the pods. */
-  async upgrade(changes: object = {}): Promise<void> {
-    await this.apply(RELEASE, changes);
+  async upgrade(changes: object = {}, ...flags: readonly string[]): Promise<void> {
+    await this.apply(RELEASE, changes, repositoryRoot, flags);
     await this.rolledOut(RELEASE);
   }
 
   /** Installs or upgrades a release. `changes` replace top-level values of its last revision. */
-  async apply(release: string, changes: object, checkout = repositoryRoot): Promise<void> {
+  async apply(
+    release: string,
+    changes: object,
+    checkout = repositoryRoot,
+    flags: readonly string[] = [],
+  ): Promise<void> {
     const file = join(this.stage.folder, `${release}-values.json`);
     this.values.set(release, { ...VALUES, ...this.values.get(release), ...changes });
     writeFileSync(file, JSON.stringify(this.values.get(release)));
-    await this.plane.run('helm', 'upgrade', '--install', release, join(checkout, 'deploy/helm'), '--values', file);
+    await this.plane.run(
+      'helm',
+      'upgrade',
+      '--install',
+      release,
+      join(checkout, 'deploy/helm'),
+      '--values',
+      file,
+      ...flags,
+    );
   }
 
   async uninstall(release: string): Promise<void> {
@@ -127,6 +141,11 @@ export class ChartLife implements Deployment {
     const file = join(this.stage.folder, `${name}-secret.json`);
     writeFileSync(file, JSON.stringify({ apiVersion: 'v1', kind: 'Secret', metadata: { name }, stringData }));
     await this.plane.run('kubectl', 'replace', '--force', '--filename', file);
+  }
+
+  async createClaim(name: string): Promise<void> {
+    const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
+    await this.plane.call('POST', `${CORE}/persistentvolumeclaims`, { metadata: { name }, spec });
   }
 
   /** Returns a port on 127.0.0.1 that leads to the AMQP port of the release's Service. */

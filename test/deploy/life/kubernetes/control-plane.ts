@@ -71,7 +71,7 @@ export class ControlPlane {
   }
 
   /** Runs a client as the administrator, and returns its output. @throws Error with the output if it fails */
-  async run(program: 'helm' | 'kubectl', ...words: readonly string[]): Promise<string> {
+  async run(program: 'helm' | 'kubectl' | 'sh', ...words: readonly string[]): Promise<string> {
     return (await promisify(execFile)(program, words, this.surroundings)).stdout;
   }
 

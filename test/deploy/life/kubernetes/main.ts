@@ -20,7 +20,7 @@ import { chosen } from '../rehearsal.ts';
 import { ACTS } from './acts.ts';
 
 const PROGRAMS = ['etcd', 'kube-apiserver', 'kube-controller-manager', 'kubectl', 'helm'];
-const PACKAGES = ['kubernetes-server=1.34', 'etcd', 'kubernetes-client=1.34', 'kubernetes-helm'];
+const PACKAGES = ['kubernetes-server=1.34', 'etcd', 'kubernetes-client=1.34', 'kubernetes-helm=4'];
 /** Process 1 also ends if this process is killed. */
 const UNSHARE = '--pdeathsig KILL unshare --net --mount --pid --fork --kill-child --mount-proc'.split(' ');
 /** The two folders hold the names and hosts files of the pods' network namespaces. */
