@@ -61,6 +61,17 @@ test('the image works for an unprivileged user on a read-only system', () => {
   assert.ok(readdirSync(volume).includes('messages'), 'what it keeps is in the volume');
 });
 
+test('the node uses jemalloc and its background thread, unless LD_PRELOAD is empty', () => {
+  const script = `${START}; cd /proc/$(node --print 'JSON.parse(fs.readFileSync("/tmp/ready")).pid'); cat maps task/*/comm`;
+  for (const [prefix, expected] of [
+    ['', true],
+    ['export LD_PRELOAD=; ', false],
+  ] as const) {
+    const said = run(prefix + script, { '/var/lib/warren': volumeOf(1000) });
+    assert.deepEqual([said.includes('/libjemalloc.so.2'), /^jemalloc_bg_thd$/m.test(said)], [expected, expected]);
+  }
+});
+
 test('any user can write a log file to /var/log/rabbitmq', () => {
   const said = container.run(`${START}; rabbitmqctl stop; cat /var/log/rabbitmq/node.log`, {
     user: '12345',
