@@ -68,7 +68,7 @@ test('a local or global installation from a git URL builds once, and outlasts th
     [[], 'node_modules'],
     [['-g', '--prefix', project], 'lib/node_modules'],
   ] as const) {
-    run(project, 'npm', 'install', '--no-audit', ...options, `git+${pathToFileURL(clone)}`);
+    run(project, 'npm', 'install', '--no-audit', '--allow-git=root', ...options, `git+${pathToFileURL(clone)}`);
     assert.equal(readFileSync(join(project, modules, 'warren-mq/dist/lib/builds'), 'utf8'), 'built;');
   }
 });

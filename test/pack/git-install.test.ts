@@ -28,7 +28,7 @@ function repositoryUrl(): string {
 test('a global installation from a git URL runs a cluster whose queue survives the loss of a node', async (context) => {
   const prefix = join(folder, 'global');
   const options = ['-g', '--prefix', prefix, '--prefer-offline', '--no-audit', '--no-fund'];
-  run('npm', 'install', ...options, repositoryUrl());
+  run('npm', 'install', ...options, '--allow-git=root', repositoryUrl());
   run('npm', 'ls', '--all', ...options); // fails if a dependency is missing
 
   const cluster = new LocalCluster(context, join(prefix, 'bin/warren'));
