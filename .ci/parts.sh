@@ -32,7 +32,8 @@ list_job() {
 }
 
 # part NAME SECONDS COMMAND...: runs the command with a time limit, and records its time, and its last "N skipped"
-# and "N passed, N failed". With `needed_by='NAME...'` in front, it also runs if one of those parts is chosen.
+# and "N passed, N failed". A part fails if both numbers are 0. With `needed_by='NAME...'` in front, it also runs if one
+# of those parts is chosen.
 part() {
   local name=$1 seconds=$2
   shift 2
@@ -55,6 +56,9 @@ part() {
   if [ "$status" -ne 0 ] && [ "$failed" -eq 0 ]; then
     failed=1
     if [ "$status" -eq 124 ] || [ "$status" -eq 137 ]; then echo "$name did not end within $seconds s"; fi
+  elif [ -n "$sum" ] && [ $((passed + failed)) -eq 0 ]; then
+    failed=1
+    echo "$name ran no test"
   fi
   echo "== $name: $elapsed s"
   echo "$elapsed $((user + system)) $passed $failed ${skipped:-0}" >"$file.result"

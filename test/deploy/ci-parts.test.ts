@@ -12,7 +12,8 @@ const SCRIPT = `set -u
   . .ci/parts.sh
   left() { part good 60 printf '7 skipped\\n2 passed, 0 failed\\n'; part hangs 0.1 sleep 60; }
   right() { part bad 60 printf '1 skipped\\n3 passed, 4 failed\\n'; part crashes 60 false; }
-  job() { part setup 60 true; needed_by='good bad' part tools 60 true; side_by_side left right; }
+  idle() { part empty 60 printf '5 skipped\\n0 passed, 0 failed\\n'; }
+  job() { part setup 60 true; needed_by='good bad' part tools 60 true; side_by_side left right; idle; }
   run_job "$@"`;
 
 function run(...names: readonly string[]) {
@@ -20,9 +21,10 @@ function run(...names: readonly string[]) {
 }
 
 for (const [names, parts, totals, status] of [
-  [[], 'setup tools good hangs bad crashes', '8 skipped\n5 passed, 6 failed', 1],
+  [[], 'setup tools good hangs bad crashes empty', '13 skipped\n5 passed, 7 failed', 1],
   [['good'], 'setup tools good', '7 skipped\n2 passed, 0 failed', 0],
   [['crashes', 'hangs'], 'setup hangs crashes', '0 skipped\n0 passed, 2 failed', 1],
+  [['empty'], 'setup empty', '5 skipped\n0 passed, 1 failed', 1],
 ] as const) {
   test(`with the arguments [${names}], these parts run and their times are listed: ${parts}`, { skip }, () => {
     const { stdout, status: actual } = run(...names);
@@ -33,7 +35,7 @@ for (const [names, parts, totals, status] of [
 
 test('an unknown part is refused before any part runs, and the error lists the names', { skip }, () => {
   const { stdout, stderr, status } = run('good', 'other');
-  const error = "run: unknown part 'other', expected some of: setup tools good hangs bad crashes\n";
+  const error = "run: unknown part 'other', expected some of: setup tools good hangs bad crashes empty\n";
   assert.deepEqual([stdout, stderr, status], ['', error, 64]);
 });
 

@@ -20,7 +20,8 @@ import { formatRecording, type Outcomes, parseRecording, type Recording, withRun
 import { countOf, type Judged, judge, summaryOf } from './report.ts';
 
 const USAGE = `node dist/test/parity/main.js [options] [EVENT...]
-Runs the events, or all of them, on Warren, and prints the cells in which it is worse than RabbitMQ. Needs root.
+Runs the events, or all of them, on Warren, and prints the cells in which it is worse than RabbitMQ.
+Needs root, or user namespaces.
   --record        runs RabbitMQ instead, for the cells whose recording has too few runs, and saves each run
   --runs N        that --record wants of each cell (3)
   --anew          makes --record replace the recording of the chosen cells
@@ -39,6 +40,14 @@ const RECORDING_HEADER = `# The outcomes of RabbitMQ ${REFERENCE_VERSION}, writt
 # A bystander is named bystander.SHARED.PROTOCOL, as in bystanders/cases.ts.
 `;
 const CLUSTER_MAIN = fileURLToPath(new URL('./cluster-main.js', import.meta.url));
+/** Other users become root in a namespace. `ip netns` writes to /run and /etc, so they get their own versions of both. */
+const AS_ROOT = `mount -t tmpfs tmpfs /run
+mkdir /run/etc /run/work
+mount -t overlay overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/work /etc
+PATH=$PATH:/usr/sbin exec "$@"`;
+/** The arguments of `unshare` that run a program in a network of its own. */
+const OWN_NETWORK =
+  process.getuid?.() === 0 ? ['--net'] : ['--net', '--mount', '--map-root-user', 'sh', '-euc', AS_ROOT, 'sh'];
 
 /** The work of one cluster. */
 interface Run {
@@ -71,8 +80,8 @@ if (options.help || chosen.length < Math.max(1, names.length) || !(runCount >= 1
   console.log(USAGE);
   process.exit(options.help ? 0 : 64);
 }
-if (options.replay === undefined && spawnSync('unshare', ['--net', 'ip', 'link']).status !== 0) {
-  console.error('nothing is compared: network namespaces need Linux, root and iproute2');
+if (options.replay === undefined && spawnSync('unshare', [...OWN_NETWORK, 'ip', 'link']).status !== 0) {
+  console.error('nothing is compared: network namespaces need Linux, iproute2, and root or user namespaces');
   process.exit(1);
 }
 
@@ -171,7 +180,7 @@ async function runCluster({ event, cases }: Run, broker: string, onSetUp: () => 
   mkdirSync(folder, { recursive: true });
   const words = [CLUSTER_MAIN, event.name, broker, folder, ...cases.map(({ name }) => name)];
   // In a process group of its own, the cluster gets Ctrl-C only once, and can remove its namespaces.
-  const child = spawn('unshare', ['--net', process.execPath, ...words], {
+  const child = spawn('unshare', [...OWN_NETWORK, process.execPath, ...words], {
     stdio: ['ignore', 'pipe', 'inherit'],
     detached: true,
   });

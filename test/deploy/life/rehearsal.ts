@@ -78,8 +78,8 @@ export function chosen<D extends Deployment>(acts: readonly Act<D>[]): readonly 
   }
   const impossible = Machine.isImpossible();
   if (impossible !== false) {
-    console.log(`not rehearsed: ${impossible}\n0 passed, 0 failed`);
-    process.exit(0);
+    console.error(`nothing is rehearsed: ${impossible}`);
+    process.exit(1);
   }
   const isSample = process.argv.includes('--sample');
   return acts.filter(({ key, isRepetition }) => (keys.length > 0 ? keys.includes(key) : !(isSample && isRepetition)));

@@ -6,7 +6,7 @@
  * and root. Changed files stay in `folder` between two runs. Processes end with their run.
  */
 import { execFileSync } from 'node:child_process';
-import { chmodSync, lstatSync, mkdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
+import { chmodSync, lstatSync, mkdirSync, readlinkSync, rmSync, statfsSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 
@@ -15,6 +15,11 @@ const links = ['bin', 'sbin', 'lib', 'lib64'];
 const plain = ['dev', 'proc', 'tmp', 'run'];
 const runTimeoutMs = 240_000;
 const programs = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin';
+/** Source: statfs(2). */
+const overlayType = 0x794c7630;
+
+let parentFolder: string | null = null;
+let machineCount = 0;
 
 export interface RunOptions {
   /** Maps paths in the machine to folders of this machine. */
@@ -49,8 +54,8 @@ export class Machine {
   /** @param image the new machine starts with the files of this machine, which stays unchanged */
   constructor(context: Owner, image: Machine | null = null) {
     this.image = image;
-    this.folder = temporaryFolder('machine');
-    chmodSync(this.folder, 0o755);
+    parentFolder ??= folderForLayers();
+    this.folder = join(parentFolder, String(++machineCount));
     for (const name of overlaid) {
       for (const part of ['new', 'work']) mkdirSync(join(this.folder, name, part), { recursive: true });
     }
@@ -71,7 +76,7 @@ export class Machine {
       new Machine({ after: (cleanUp) => cleanUps.push(cleanUp) }).run('true');
       return false;
     } catch (error) {
-      // expected in a container: no namespaces, or no overlay on an overlay
+      // expected in a container without privileges
       return `needs namespaces and overlays: ${error instanceof Error ? error.message : String(error)}`;
     } finally {
       for (const cleanUp of cleanUps) cleanUp();
@@ -148,4 +153,15 @@ export class Machine {
   private path(name: string): string {
     return join(this.folder, 'root', name);
   }
+}
+
+/** The changed files of an overlay cannot be on another overlay, such as the root of a container. They are in memory there. */
+function folderForLayers(): string {
+  const folder = temporaryFolder('machines');
+  if (statfsSync(folder).type === overlayType) {
+    execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', folder], { stdio: 'pipe' });
+    process.prependOnceListener('exit', () => execFileSync('umount', ['--lazy', folder]));
+  }
+  chmodSync(folder, 0o755);
+  return folder;
 }
