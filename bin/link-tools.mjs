@@ -13,7 +13,7 @@ import {
   unlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { delimiter, dirname, join, relative } from 'node:path';
+import { basename, delimiter, dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const script = fileURLToPath(import.meta.url);
@@ -26,7 +26,9 @@ into the folder of warrenctl, unless RabbitMQ is installed. --remove removes the
 
 const modules = join(ownFolder, '../..');
 /** The folder in which npm has linked the programs, locally or globally. A checkout has none. */
-const npmFolder = [join(modules, '.bin'), join(modules, '../../bin')].find((place) => isOurs(place, 'warrenctl'));
+const npmFolder = [join(modules, '.bin'), join(modules, '../../bin')].find(
+  (place) => basename(modules) === 'node_modules' && isOurs(place, 'warrenctl'),
+);
 const pathFolders = (process.env.PATH ?? '').split(delimiter).filter((place) => place !== '');
 
 /** The installation script of npm. */

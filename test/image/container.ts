@@ -27,6 +27,8 @@ export interface RunOptions {
   /** Replaces the user of the image. A number is also the group; a text is the value of `--user`. */
   readonly user?: number | string;
   readonly hostName?: string;
+  /** Replaces the working directory of the image. */
+  readonly folder?: string;
   /** The words that run a program in a network namespace. By default, the command gets one with only a loopback interface. */
   readonly network?: readonly string[];
   /** Like `--read-only --cap-drop ALL` of Docker. */
@@ -112,6 +114,7 @@ export class Container {
       ...Object.entries(mounts).map(([inside, outside]) => `--volume=${outside}:${inside}`),
       ...Object.entries(environment).map(([name, value]) => `--env=${name}=${value}`),
       ...(user === undefined ? [] : [`--user=${typeof user === 'number' ? `${user}:${user}` : user}`]),
+      ...(options.folder === undefined ? [] : [`--workingdir=${options.folder}`]),
       ...(isRestricted ? ['--cap-drop=ALL'] : []),
     ];
     return [...network, ...OWN_PROCESSES, 'buildah', 'run', ...flags, this.name, '--', ...command];

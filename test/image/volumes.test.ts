@@ -5,7 +5,8 @@ import { Container } from './container.ts';
 testVolumes((script, options) => {
   const cleanUps: (() => void)[] = [];
   try {
-    return new Container({ after: (cleanUp) => cleanUps.push(cleanUp) }).run(script, options);
+    // buildah starts no program in a folder that its user cannot enter, and one test mounts such a volume there.
+    return new Container({ after: (cleanUp) => cleanUps.push(cleanUp) }).run(script, { ...options, folder: '/' });
   } finally {
     for (const cleanUp of cleanUps) cleanUp();
   }
