@@ -44,6 +44,8 @@ const CLUSTER_MAIN = fileURLToPath(new URL('./cluster-main.js', import.meta.url)
 const AS_ROOT = `mount -t tmpfs tmpfs /run
 mkdir /run/etc /run/work
 mount -t overlay overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/work /etc
+mkdir -p /etc/netns
+mount -t tmpfs tmpfs /etc/netns
 PATH=$PATH:/usr/sbin exec "$@"`;
 /** The arguments of `unshare` that run a program in a network of its own. */
 const OWN_NETWORK =
