@@ -192,6 +192,7 @@ export const longTests = [
 
   // Sweeps through all routes, scripts or points of interruption, and the wait for the periodic check of certificates.
   'cli/tools/every-command',
+  'clients/manual-pages',
   'conformance/amqp091/large-bodies',
   'conformance/mqtt/scripts',
   'conformance/random/random-client',

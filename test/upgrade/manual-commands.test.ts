@@ -12,9 +12,10 @@ import { isObject } from '../../proto/base/json.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
 import { packageRoot } from '../support/broker/package-root.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
+import { type Result, Shell } from '../support/manual-shell.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 import { eventually } from '../support/wait-for.ts';
-import { LAST_RELEASE, PAGES, type Result, Shell } from './manual.ts';
+import { LAST_RELEASE, PAGES } from './manual.ts';
 import { oldRelease } from './old-release.ts';
 
 /** The others need a cluster, another server, or an object that `reset` lacks. */

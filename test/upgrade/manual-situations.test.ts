@@ -12,8 +12,9 @@ import { bodies, publish } from '../clustered/support/local-cluster.ts';
 import { startApiNode } from '../plugins/management/support/api.ts';
 import { packageRoot } from '../support/broker/package-root.ts';
 import { TestAuthority } from '../support/certificates.ts';
+import { Shell } from '../support/manual-shell.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
-import { commandsLike, Shell } from './manual.ts';
+import { commandsLike } from './manual.ts';
 
 const ALL = { configure: '.*', write: '.*', read: '.*' };
 const POLICY = { 'ha-mode': 'all', 'message-ttl': 3_600_000, 'dead-letter-exchange': 'amq.fanout' };
