@@ -10,8 +10,8 @@ import { percentile } from './sampler.mjs';
 
 const warmUpShare = 1 / 3;
 const comparedShare = 1 / 6;
-/** In megabytes. A leak of twice this size is found, and the noise of half an hour's figures stays below it. */
-export const grownPerMinute = 0.5;
+/** Returns the limit in megabytes for a run of this length. A leak of twice this size is found, and noise stays below it. */
+export const grownPerMinute = (minutes) => 15 / minutes;
 /** With fewer cycles there is no result. */
 const cyclesMin = 4;
 

@@ -76,7 +76,7 @@ function judge({ name, place, points }, run) {
   if (highest > max) complaints.push(`too large: ${name} of ${place}, ${amount(highest)}; allowed is ${amount(max)}`);
   if (name.startsWith('memory in use') && minutes >= memoryJudgedMinutesMin) {
     const perMinute = growthPerMinute(points, cycleMinutes) / MiB;
-    if (perMinute > grownPerMinute)
+    if (perMinute > grownPerMinute(minutes))
       complaints.push(`grown: ${name} of ${place}, by ${perMinute.toFixed(2)} Mi a minute`);
   }
   return { name, place, early, late, rise, highest, complaints };

@@ -56,7 +56,7 @@ const coreKeys: readonly KnownKeys[] = [
     patterns: ['prevent_startup_if_node_was_reset'],
   },
   {
-    reason: 'the messages of consumers on an unreachable node are returned after cluster.node_timeout',
+    reason: 'the messages of consumers on an unreachable node are returned after a minute',
     patterns: ['consumer_disconnected_timeout'],
   },
   { reason: 'shovels do not connect with AMQP 1.0', patterns: ['amqp10_client.ssl_options.**'] },

@@ -16,7 +16,7 @@ interface Sample {
 
 interface Growth {
   /** Growth in megabytes per minute above which the verdict is "growing". */
-  readonly grownPerMinute: number;
+  grownPerMinute(minutes: number): number;
   growthPerMinute(samples: readonly Sample[], cycleMinutes: number): number;
   riseOf(samples: readonly Sample[], minutes: number): { readonly early: number; readonly late: number };
 }
@@ -53,20 +53,20 @@ const HEALTHY: Readonly<Record<string, Shape>> = {
 };
 
 for (const [name, shape] of Object.entries(HEALTHY)) {
-  test(`a soak finds no growth in ${name}`, () => {
-    for (let seed = 1; seed <= SEEDS; seed++) {
-      const found = growth.growthPerMinute(series(shape, seed), CYCLE_MINUTES);
-      assert.ok(found < growth.grownPerMinute, `${found} MB per minute with seed ${seed}`);
-    }
-  });
+  for (const minutes of [MINUTES, 3 * MINUTES]) {
+    const leak = MINUTES / minutes;
+    const isGrowing = (given: Shape, seed: number): boolean =>
+      growth.growthPerMinute(series(given, seed, minutes), minutes / 12) > growth.grownPerMinute(minutes);
 
-  test(`a soak finds a leak of 1 MB a minute on top of ${name}`, () => {
-    for (let seed = 1; seed <= SEEDS; seed++) {
-      const leaking: Shape = (minute, random) => shape(minute, random) + minute;
-      const found = growth.growthPerMinute(series(leaking, seed), CYCLE_MINUTES);
-      assert.ok(found > growth.grownPerMinute, `${found} MB per minute with seed ${seed}`);
-    }
-  });
+    test(`a soak of ${minutes} minutes finds no growth in ${name}`, () => {
+      for (let seed = 1; seed <= SEEDS; seed++) assert.ok(!isGrowing(shape, seed), `seed ${seed}`);
+    });
+
+    test(`a soak of ${minutes} minutes finds a leak of ${leak.toFixed(1)} MB a minute on top of ${name}`, () => {
+      const leaking: Shape = (minute, random) => shape(minute, random) + leak * minute;
+      for (let seed = 1; seed <= SEEDS; seed++) assert.ok(isGrowing(leaking, seed), `seed ${seed}`);
+    });
+  }
 }
 
 function rise(shape: Shape, seed: number): number {
