@@ -31,6 +31,8 @@ const VALUE_CHARS_MAX = 300;
 /** The names of the global parameters with which plugins admit clients to a vhost. */
 const LOGIN_PARAMETER = /vhost/;
 
+type Grant = { readonly user?: unknown; readonly vhost?: unknown };
+
 export interface AccessRequest {
   /** The selected part of the backup, with only the queues that are restored. */
   readonly header: Header;
@@ -48,8 +50,8 @@ export class RestoredAccess {
   private readonly parts: NodeParts;
   private readonly view: MetadataView;
   private readonly request: AccessRequest;
-  /** It is decided once, before the restore adds queues. */
-  private readonly hasQueues: boolean;
+  /** The vhosts that have queues before the restore. */
+  private readonly usedVhosts: ReadonlySet<string>;
   /** The queues that the backup lacks. The others have no newer messages, or the restore would have been refused. */
   private readonly otherQueues: readonly QueueDefinition[];
   private readonly vhostsWithOwnLimits = new Set<unknown>();
@@ -62,7 +64,7 @@ export class RestoredAccess {
     this.request = request;
     const queues = [...this.view.rows('queues')].filter((queue) => !isInternalQueue(queue));
     const saved = new Set(request.header.queues.map(({ vhost, name }) => rowKey(vhost, name)));
-    this.hasQueues = queues.length > 0;
+    this.usedVhosts = new Set(queues.map(({ vhost }) => vhost));
     this.otherQueues = queues.filter(({ vhost, name }) => !saved.has(rowKey(vhost, name)));
   }
 
@@ -112,7 +114,7 @@ export class RestoredAccess {
   /** @param present the value of the rule in this cluster, or null */
   private maySet(scope: string, present: unknown): boolean {
     const { history, withAccess } = this.request;
-    return withAccess || (history.isNew(scope) && (present === null || !this.hasQueues));
+    return withAccess || (history.isNew(scope) && (present === null || this.usedVhosts.size === 0));
   }
 
   /** Returns whether a rule of the backup is restored, and records the difference if not. */
@@ -141,7 +143,7 @@ export class RestoredAccess {
     if (others.length > 0)
       this.otherNotes.push(`existing users keep their passwords, tags and limits: ${names(others, DIFFERENCES_MAX)}`);
     const addedNames = added.map(({ name }) => `${name}`);
-    if (added.length > 0 && this.hasQueues && !withAccess)
+    if (added.length > 0 && this.usedVhosts.size > 0 && !withAccess)
       this.otherNotes.push(`a cluster that already has queues gets these users: ${names(addedNames, DIFFERENCES_MAX)}`);
     return added;
   }
@@ -157,14 +159,34 @@ export class RestoredAccess {
     if (missing.size > 0)
       this.otherNotes.push(`permissions were left out for users that do not exist: ${names([...missing])}`);
     const taken = permissions.filter((row) => isKnown(row) && this.takesPermission(row) && willExist(row));
-    const open = new Set<unknown>([...taken, ...this.view.rows('permissions')].map(({ vhost }) => vhost));
-    for (const { vhost } of permissions) if (!open.has(vhost)) this.vhostsWithoutPermissions.add(`${vhost}`);
-    for (const vhost of this.vhostsWithoutPermissions)
-      this.problems.push(`left out: all permissions of vhost '${vhost}', so it admits none of its users`);
+    this.findClosedVhosts(permissions, [...taken, ...this.view.rows('permissions')], users);
     return {
       permissions: taken,
       topic_permissions: topics.filter((row) => isKnown(row) && this.takesTopicPermission(row) && willExist(row)),
     };
+  }
+
+  /**
+   * An administrator gets a permission by creating a vhost. If that vhost is still empty, such a permission does not
+   * stand for those of the applications.
+   */
+  private findClosedVhosts(saved: readonly Row[], granted: readonly Grant[], savedUsers: readonly Row[]): void {
+    const tagsOf = new Map([...savedUsers, ...this.view.rows('users')].map(({ name, tags }) => [name, `${tags}`]));
+    const isOfAdministrator = ({ user }: Grant) => tagsOf.get(`${user}`)?.split(',').includes('administrator');
+    const vhostsOf = (rows: readonly Grant[]) => new Set(rows.map(({ vhost }) => vhost));
+    const [open, openToOthers] = [vhostsOf(granted), vhostsOf(granted.filter((row) => !isOfAdministrator(row)))];
+    const { view } = this;
+    const used = vhostsOf([...view.rows('policies'), ...view.rows('topicPermissions'), ...view.rows('parameters')]);
+    for (const vhost of this.usedVhosts) used.add(vhost);
+    for (const row of saved) {
+      const vhost = `${row['vhost']}`;
+      if (!(isOfAdministrator(row) || used.has(vhost) ? open : openToOthers).has(vhost))
+        this.vhostsWithoutPermissions.add(vhost);
+    }
+    for (const vhost of this.vhostsWithoutPermissions) {
+      const admitted = open.has(vhost) ? 'only administrators' : 'none of its users';
+      this.problems.push(`left out: all permissions of vhost '${vhost}', so it admits ${admitted}`);
+    }
   }
 
   private takesPermission(row: Row): boolean {

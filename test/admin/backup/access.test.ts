@@ -230,6 +230,16 @@ test('the permissions of a vhost', async (context) => {
     }
   });
 
+  await context.test('are not replaced by that of the administrator who has created the vhost again', async () => {
+    await commands(node, 'delete_vhost shop');
+    await new ApiClient(node.ports.management).ok('PUT', '/api/vhosts/shop', {});
+    const { code, errors } = await restore(node, file, null);
+    assert.notEqual(code, 0);
+    assert.match(errors, /vhost 'shop', so it admits only administrators/);
+    await restored(node, file, null, '--with-access');
+    assert.deepEqual(await namesIn(node, 'list_permissions'), users);
+  });
+
   await context.test(
     'are added by a repetition when their users exist, as links are after an interruption',
     async () => {
