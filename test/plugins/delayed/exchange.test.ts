@@ -7,10 +7,13 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { promisify } from 'node:util';
 import { delayOf } from '../../../node/plugins/delayed/delay.ts';
+import type { Operable } from '../../../node/wiring/node-options.ts';
+import { SERIALS } from '../../../proto/entry/envelope.ts';
 import { bodies } from '../../clustered/support/local-cluster.ts';
 import { repositoryRoot } from '../../support/repository-root.ts';
 import { eventually } from '../../support/wait-for.ts';
 import { amqpClient, PASSWORD, startWithUsers, valuesOf } from '../management/objects/support.ts';
+import { startApiNode } from '../management/support/api.ts';
 import { declareDelayed, HOUR_MS, receive, textsOf } from './support.ts';
 
 const { node, api, amqpUrl } = await startWithUsers({ after });
@@ -65,6 +68,20 @@ test('equal delays keep their order, and the header is negated', async () => {
   const messages = await receive(channel, 'order', 301);
   assert.deepEqual(textsOf(messages), ['at once', ...bodies(300)]);
   assert.deepEqual(messages[1]!.properties.headers, { 'x-delay': -50 });
+});
+
+test('each message arrives once while the serials wrap', async (context) => {
+  const found: Operable[] = [];
+  const own = await startApiNode(context, { testing: { onOperable: (operable) => void found.push(operable) } });
+  const client = await amqpClient(own.node.ports.amqp, '/');
+  const send = await declareDelayed(client.channel, 'wrapping');
+  const counter = Object.assign(found[0]!.parts.broker.exchangeQueues as object, {
+    count: Math.floor(SERIALS / 25) - 5,
+  });
+  for (const body of bodies(10)) send(body, 50);
+  assert.deepEqual(textsOf(await receive(client.channel, 'wrapping', 10)).sort(), bodies(10));
+  assert.ok(counter.count < 10);
+  await client.model.close();
 });
 
 test('a dead letter is delayed, and the alternate exchange gets it only when it is due', async () => {

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect as connectTcp } from 'node:net';
 import { after, test } from 'node:test';
+import { Client } from '../../../node/plugins/stream/connection/client.ts';
 import { Code, Key } from '../../../proto/stream/frames.ts';
 import { eventually, soonerThan } from '../../support/wait-for.ts';
 import {
@@ -22,7 +23,7 @@ import { startStreamNode, texts } from './support.ts';
 
 const MESSAGE_BYTES_MAX = 3_000_000;
 const config = { max_message_size: MESSAGE_BYTES_MAX, 'stream.initial_credits': 10, 'stream.request_timeout': 50 };
-const { api, alarms, port } = await startStreamNode({ after }, config);
+const { api, alarms, parts, port } = await startStreamNode({ after }, config);
 const connect = (login = {}) => RawStreamClient.connect(port, login);
 
 async function stateOf({ socket }: RawStreamClient, peerPort = socket.localPort): Promise<string | null> {
@@ -159,6 +160,20 @@ test('a client is disconnected if it answers neither heartbeats nor ConsumerUpda
   await soonerThan(30_000, member.closed());
   await silent.next(Key.heartbeat);
   await soonerThan(60_000, silent.closed());
+});
+
+test('the correlation ids of the requests to a client wrap', async () => {
+  const member = await connect();
+  const client = [...parts.broker.connections.all()].at(-1);
+  assert.ok(client instanceof Client);
+  Object.assign(client.connection, { lastCorrelationId: 2 ** 31 - 2 });
+  await member.ok(Key.create, 'wrapping', {});
+  const ids: number[] = [];
+  for (const id of [0, 1, 2]) {
+    await member.subscribe(id, 'wrapping', FIRST, 1, { 'single-active-consumer': 'true', name: `group ${id}` });
+    ids.push((await member.next(Key.consumerUpdate)).u32());
+  }
+  assert.deepEqual(ids, [2 ** 31 - 1, 0, 1]);
 });
 
 test('settings limit connections, frames before the login, partitions and sub-entries', async (t) => {
