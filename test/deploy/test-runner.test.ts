@@ -56,7 +56,11 @@ test('--sample leaves out the nightly files, and the files of which `npm test` h
     const path = `test/${name}.test.js`;
     assert.deepEqual([long.includes(path), sample.includes(path)], [true, isKept], name);
   }
-  assert.deepEqual(listTests('--folder', 'upgrade', '--sample'), ['test/upgrade/rolling-upgrade.test.js']);
+  const upgrades = ['held-migration', 'manual-commands', 'manual-situations', 'rolling-upgrade'];
+  assert.deepEqual(
+    listTests('--folder', 'upgrade', '--sample'),
+    upgrades.map((name) => `test/upgrade/${name}.test.js`),
+  );
 });
 
 test('--only and --folder find the files of both tiers', () => {
