@@ -17,7 +17,7 @@ import { temporaryFolder } from '../support/temporary-folder.ts';
 import { eventually } from '../support/wait-for.ts';
 
 const FOLDER = 'docs/getting-started';
-/** A user who has only run `npm start` has no `warrenctl` in the PATH. */
+/** `npm start` does not put `warrenctl` into the PATH, so the pages must say `bin/warrenctl`. */
 const PROGRAMS_OF_A_CHECKOUT = ['bin/warrenctl', 'node', 'curl'];
 /** These examples run until the user presses Ctrl-C. */
 const RECEIVER = /^node \S+ (receive|serve)\b/;

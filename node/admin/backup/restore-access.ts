@@ -180,8 +180,9 @@ export class RestoredAccess {
     for (const vhost of this.usedVhosts) used.add(vhost);
     for (const row of saved) {
       const vhost = `${row['vhost']}`;
-      if (!(isOfAdministrator(row) || used.has(vhost) ? open : openToOthers).has(vhost))
-        this.vhostsWithoutPermissions.add(vhost);
+      const needsApplication = !isOfAdministrator(row) && !used.has(vhost);
+      const isOpen = needsApplication ? openToOthers.has(vhost) : open.has(vhost);
+      if (!isOpen) this.vhostsWithoutPermissions.add(vhost);
     }
     for (const vhost of this.vhostsWithoutPermissions) {
       const admitted = open.has(vhost) ? 'only administrators' : 'none of its users';
