@@ -17,6 +17,7 @@ const stepTimeoutMs = 60_000;
 /** Code for the child process. `loaded()` reports which optional modules it has loaded. */
 const prelude = `
 import { existsSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { connect } from 'amqplib';
 import { startNode } from '${pathToFileURL(entry).href}';
 
@@ -25,7 +26,7 @@ function loaded() {
   return {
     grpc: process.moduleLoadList.includes('NativeModule http2'),
     level: sharedObjects.some((path) => path.includes('classic-level')),
-    log: process.moduleLoadList.includes('NativeModule worker_threads'),
+    log: Object.keys(createRequire(import.meta.url).cache).some((path) => path.endsWith('pino.js')),
   };
 }
 
