@@ -32,7 +32,7 @@ const MUCH_UNWRITTEN_BYTES = 256 * 1024;
  * fewer.
  */
 const BUSY_COLLECTIONS = 40;
-const BUSY_MS = 4000;
+const BUSY_MS = 8000;
 /** Smallest young generation of a busy node. */
 const ROOMY_BYTES = 16 * 1024 * 1024;
 const GROWTH_TO_ROOMY = 8;

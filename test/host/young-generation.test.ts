@@ -33,9 +33,9 @@ test('a small young generation grows to 16 MiB only while collections are freque
   const cases = [
     { count: 40, everyMs: 10, quietMs: 0, factor: 8 },
     { count: 39, everyMs: 10, quietMs: 0, factor: 1 },
-    { count: 400, everyMs: 100, quietMs: 0, factor: 8 },
-    { count: 400, everyMs: 200, quietMs: 0, factor: 1 },
-    { count: 400, everyMs: 10, quietMs: 4000, factor: 1 },
+    { count: 400, everyMs: 200, quietMs: 0, factor: 8 },
+    { count: 400, everyMs: 250, quietMs: 0, factor: 1 },
+    { count: 400, everyMs: 10, quietMs: 8000, factor: 1 },
   ];
   for (const { count, everyMs, quietMs, factor } of cases) {
     const rule = new GrowthRule();
