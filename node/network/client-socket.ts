@@ -8,6 +8,7 @@
  * - `onClosed` is called once, whichever side closed the stream. Network errors are reported there, not thrown.
  */
 import type { Socket } from 'node:net';
+import { writeSocket } from '../../cluster/transport/write-socket.ts';
 import type { CertificateNames } from '../../proto/x509/certificate-names.ts';
 import type { TlsStatus } from '../broker/front-end/front-end.ts';
 import { type ReadTaker, withOwnReads } from './input/reading.ts';
@@ -45,7 +46,7 @@ export interface ClientSocket extends Transport {
   listen(listener: SocketListener): void;
   /**
    * Writes `pieces` (at least one) in order, with one system call if possible. The caller must not change them until
-   * `onWritten`, which is called when the kernel has accepted them or the write has failed.
+   * `onWritten`, which is called when the kernel has accepted them or the write has failed, possibly inside this call.
    */
   write(pieces: readonly Buffer[], onWritten: () => void): void;
   pause(): void;
@@ -135,7 +136,7 @@ export class TcpClientSocket extends SocketTransport implements ClientSocket, Re
     const last = pieces.length - 1;
     if (last > 0) this.socket.cork();
     for (let i = 0; i < last; i++) this.socket.write(pieces[i]!);
-    this.socket.write(pieces[last]!, onWritten);
+    writeSocket(this.socket, pieces[last]!, onWritten);
     if (last > 0) this.socket.uncork();
   }
 

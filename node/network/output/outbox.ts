@@ -12,6 +12,7 @@
  */
 
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
+import { pushed } from '../../../proto/base/short-lists.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { ClientSocket } from '../client-socket.ts';
 import { type BufferPool, LARGE_BUFFER_BYTES } from './buffer-pool.ts';
@@ -162,9 +163,12 @@ export class Outbox implements Flushable {
     this.isFlushDue = false;
     this.sealPiece();
     if (this.pieces.length === 0) return;
-    if (this.buffer.length > 0) this.used.push(this.buffer);
-    if (this.state === 'closed') this.dropAll();
-    else this.send();
+    if (this.buffer.length > 0) this.used = pushed(this.used, this.buffer);
+    const { pieces, pendingBytes } = this;
+    const isClosed = this.state === 'closed';
+    if (isClosed) this.dropAll();
+    else this.flights.push(new Flight(pendingBytes, this.pendingControlBytes, this.used, this.calls));
+    this.lastCopiedBytes = pendingBytes - this.borrowedBytes;
     this.buffer = NO_BYTES;
     this.at = 0;
     this.pieceStart = 0;
@@ -174,6 +178,9 @@ export class Outbox implements Flushable {
     this.pendingBytes = 0;
     this.borrowedBytes = 0;
     this.pendingControlBytes = 0;
+    if (isClosed) return;
+    this.owner.onSent(pendingBytes);
+    this.socket.write(pieces, this.onWritten);
   }
 
   /** Sends what was written, then closes the socket. */
@@ -189,13 +196,6 @@ export class Outbox implements Flushable {
     this.state = 'closed';
   }
 
-  private send(): void {
-    this.lastCopiedBytes = this.pendingBytes - this.borrowedBytes;
-    this.flights.push(new Flight(this.pendingBytes, this.pendingControlBytes, this.used, this.calls));
-    this.owner.onSent(this.pendingBytes);
-    this.socket.write(this.pieces, this.onWritten);
-  }
-
   private dropAll(): void {
     for (const buffer of this.used) this.pool.give(buffer);
     this.unsentBytes -= this.pendingBytes;
@@ -206,7 +206,7 @@ export class Outbox implements Flushable {
   private readonly onWritten = (): void => {
     const flight = this.flights.shift();
     if (flight === null) return;
-    for (const buffer of flight.buffers) this.pool.give(buffer);
+    for (let i = 0; i < flight.buffers.length; i++) this.pool.give(flight.buffers[i]!);
     if (flight.calls !== null) for (const call of flight.calls) call();
     this.unsentBytes -= flight.bytes;
     this.controlBytes -= flight.controlBytes;
@@ -229,7 +229,7 @@ export class Outbox implements Flushable {
   }
 
   private sealPiece(): void {
-    if (this.at > this.pieceStart) this.pieces.push(this.buffer.subarray(this.pieceStart, this.at));
+    if (this.at > this.pieceStart) this.pieces = pushed(this.pieces, this.buffer.subarray(this.pieceStart, this.at));
     this.pieceStart = this.at;
   }
 

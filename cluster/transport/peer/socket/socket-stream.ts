@@ -9,6 +9,7 @@
  * Source: docs/decisions/0044-bulk-data-on-a-socket.md.
  */
 import type { Socket } from 'node:net';
+import { writeSocket } from '../../write-socket.ts';
 import { PIECE_BYTES } from '../guarded-listener.ts';
 import { UNPROVED_BYTES_MAX } from '../link-codec.ts';
 import { PeerStream, WINDOW_BYTES } from '../stream.ts';
@@ -80,7 +81,7 @@ export class SocketStream extends PeerStream implements ReadTarget, SlabSink {
   sendReserved(): void {
     if (this.isWriting || this.unsentBytes === 0 || !this.isWritable) return;
     this.isWriting = true;
-    this.socket.write(this.output.subarray(0, this.unsentBytes), this.onWritten);
+    writeSocket(this.socket, this.output.subarray(0, this.unsentBytes), this.onWritten);
   }
 
   nextBuffer(): Buffer {
