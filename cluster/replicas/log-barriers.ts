@@ -9,6 +9,7 @@ interface WaitingBarrier {
 }
 
 export class LogBarriers {
+  /** In the order of their positions. */
   private waiting: WaitingBarrier[] = [];
 
   get isEmpty(): boolean {
@@ -21,17 +22,15 @@ export class LogBarriers {
 
   /** Puts the new barriers behind the operation at `last`. */
   place(last: number, watermark: number): void {
+    if (this.isEmpty) return;
     for (const waiting of this.waiting) if (waiting.position === Infinity) waiting.position = last;
     this.tell(watermark);
   }
 
   tell(watermark: number): void {
-    if (this.isEmpty) return;
-    const isOver = ({ position }: WaitingBarrier): boolean => position <= watermark;
-    const told = this.waiting.filter(isOver);
-    if (told.length === 0) return;
-    this.waiting = this.waiting.filter((waiting) => !isOver(waiting));
-    for (const { barrier, token } of told) barrier.onBarrier(token);
+    let count = 0;
+    while (count < this.waiting.length && this.waiting[count]!.position <= watermark) count++;
+    if (count > 0) for (const { barrier, token } of this.waiting.splice(0, count)) barrier.onBarrier(token);
   }
 
   clear(): void {

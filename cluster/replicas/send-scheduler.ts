@@ -7,6 +7,7 @@
  *   hold    in the queue's own next batch, which shares the frame and the rows of the log;
  *           or after a batch of any queue, which shares socket writes and commits; or after HELD_MS_MAX
  */
+import { RingQueue } from '../../proto/base/ring-queue.ts';
 import { BATCH_DELAY_MS, HELD_MS_MAX, OWN_BATCH_MS } from '../replication/when-to-send.ts';
 import type { ReplicationOptions } from './options.ts';
 import type { QueueCopy } from './queue-copy.ts';
@@ -21,7 +22,7 @@ export interface SchedulerHost {
 export class SendScheduler {
   private readonly after: ReplicationOptions['after'];
   private readonly host: SchedulerHost;
-  private woken: QueueCopy[] = [];
+  private readonly woken = new RingQueue<QueueCopy>();
   private readonly delayed = new Set<QueueCopy>();
   /** Also has replicas that have sent their own batch since. */
   private readonly held = new Set<QueueCopy>();
@@ -49,12 +50,15 @@ export class SendScheduler {
   }
 
   flush(nowMs: number): void {
-    const copies = this.woken;
-    this.woken = [];
     let isWriting = false;
-    for (const copy of copies) if (this.host.flushCopy(copy, nowMs)) isWriting = true;
-    if (!isWriting && this.holdTimer !== 'ended') return;
-    copies.length = 0;
+    for (let count = this.woken.length; count > 0; count--) {
+      if (this.host.flushCopy(this.woken.shift()!, nowMs)) isWriting = true;
+    }
+    if (this.holdTimer === 'ended' || (isWriting && this.held.size > 0)) this.flushHeld(nowMs, isWriting);
+  }
+
+  private flushHeld(nowMs: number, isWriting: boolean): void {
+    const copies: QueueCopy[] = [];
     this.takeHeld(nowMs, isWriting, copies);
     for (const copy of copies) {
       if (copy.leader === null) continue;

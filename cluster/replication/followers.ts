@@ -15,7 +15,8 @@ import { type QueueRole, replicaOf, Severity } from './role.ts';
 export class Followers {
   private readonly log: SendingLog;
   private readonly set: Pick<InSyncSet, 'required'>;
-  private readonly feeds = new Map<string, FollowerFeed>();
+  /** Replaced by each change, so a loop may end feeds. */
+  private feeds: readonly FollowerFeed[] = [];
   /** Replicas whose link broke in this epoch and that have not joined again. */
   private readonly broken = new Set<string>();
   private readonly startedMs: number;
@@ -27,7 +28,8 @@ export class Followers {
   }
 
   get(nodeId: string): FollowerFeed | undefined {
-    return this.feeds.get(nodeId);
+    for (let i = 0; i < this.feeds.length; i++) if (this.feeds[i]!.nodeId === nodeId) return this.feeds[i];
+    return undefined;
   }
 
   /** Opens a feed and sends the answer to the join. */
@@ -42,7 +44,7 @@ export class Followers {
     feed.openedAtMs = nowMs;
     feed.isWithheld = isWithheld;
     feed.isDisputing = isIncomplete && !role.isUncleanAllowed;
-    this.feeds.set(nodeId, feed);
+    this.feeds = [...this.feeds.filter((other) => other.nodeId !== nodeId), feed];
     this.broken.delete(nodeId);
     for (const frame of frames) node.links.send(nodeId, frame);
   }
@@ -53,7 +55,7 @@ export class Followers {
    */
   withholdFromFull(nowMs: number): void {
     const { replica, node } = this.log;
-    for (const feed of this.feeds.values()) {
+    for (const feed of this.feeds) {
       feed.isWithheld = this.mustWithhold(feed.nodeId);
       const isOutdated = feed.next <= replica.watermark && nowMs - feed.openedAtMs > node.replicaLagMaxMs;
       if (feed.isWithheld && isOutdated) this.endFeed(feed.nodeId, 'the disk of this replica is full');
@@ -71,19 +73,19 @@ export class Followers {
 
   /** Ends a feed and tells the follower, which then joins again. */
   endFeed(nodeId: string, reason: string): void {
-    const feed = this.feeds.get(nodeId);
+    const feed = this.get(nodeId);
     if (feed === undefined) return;
-    this.feeds.delete(nodeId);
+    this.forget(nodeId);
     this.refuse(nodeId, feed, reason);
   }
 
   /** Ends a feed without telling the follower. */
   forget(nodeId: string): void {
-    this.feeds.delete(nodeId);
+    this.feeds = this.feeds.filter((feed) => feed.nodeId !== nodeId);
   }
 
   forgetAll(): void {
-    this.feeds.clear();
+    this.feeds = [];
   }
 
   /** Counts a replica as lost until it joins again. */
@@ -93,7 +95,7 @@ export class Followers {
 
   /** Ends the feeds of replicas that were removed or reassigned, or whose node has restarted. */
   onRole(role: QueueRole): void {
-    for (const feed of [...this.feeds.values()]) {
+    for (const feed of this.feeds) {
       const member = replicaOf(role, feed.nodeId);
       const isSame = member?.assignment === feed.assignment && member.incarnation === feed.incarnation;
       if (!isSame) this.endFeed(feed.nodeId, 'another assignment or life of this replica');
@@ -102,7 +104,9 @@ export class Followers {
 
   /** Sends each follower the batches that it lacks, see `FollowerFeed.sendBatches`. */
   feed(nowMs: number, isWatermarkDue: boolean): void {
-    for (const feed of this.feeds.values()) {
+    const { feeds } = this;
+    for (let i = 0; i < feeds.length; i++) {
+      const feed = feeds[i]!;
       if (feed.next < this.log.replica.tail.first) {
         this.endFeed(feed.nodeId, 'the leader’s memory begins after what was sent');
       } else feed.sendBatches(this.log, nowMs, isWatermarkDue);
@@ -110,21 +114,21 @@ export class Followers {
   }
 
   haveUpTo(position: number): boolean {
-    for (const { next } of this.feeds.values()) if (next <= position) return false;
+    for (let i = 0; i < this.feeds.length; i++) if (this.feeds[i]!.next <= position) return false;
     return true;
   }
 
   /** True if all followers are storing a batch, so that new operations can wait. */
   get areStoring(): boolean {
     const { last } = this.log.replica;
-    for (const feed of this.feeds.values()) if (!feed.isStoring(last)) return false;
-    return this.feeds.size > 0;
+    for (let i = 0; i < this.feeds.length; i++) if (!this.feeds[i]!.isStoring(last)) return false;
+    return this.feeds.length > 0;
   }
 
   /** True if all operations and the watermark were sent to all followers. */
   get isAllSent(): boolean {
     const { last, watermark } = this.log.replica;
-    for (const { next, sentWatermark } of this.feeds.values()) {
+    for (const { next, sentWatermark } of this.feeds) {
       if (next <= last || sentWatermark < watermark) return false;
     }
     return true;
@@ -132,7 +136,7 @@ export class Followers {
 
   /** Returns true while the leader expects a join or an answer from this replica. */
   isAwaited(nodeId: string, nowMs: number): boolean {
-    const feed = this.feeds.get(nodeId);
+    const feed = this.get(nodeId);
     return feed === undefined ? !this.isAbsent(nodeId, nowMs) : feed.owesSinceMs >= 0;
   }
 
@@ -141,7 +145,7 @@ export class Followers {
    * @param completeAt the position that a replica must have stored to be complete (rule 13)
    */
   healthOf(nodeId: string, completeAt: number, nowMs: number): ReplicaHealth {
-    const feed = this.feeds.get(nodeId);
+    const feed = this.get(nodeId);
     if (feed === undefined) return this.isAbsent(nodeId, nowMs) ? ReplicaHealth.lost : ReplicaHealth.unknown;
     if (feed.isMissed(nowMs, this.log.node.replicaLagMaxMs)) return ReplicaHealth.lost;
     return feed.stored >= completeAt ? ReplicaHealth.complete : ReplicaHealth.behind;

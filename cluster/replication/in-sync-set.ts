@@ -119,7 +119,8 @@ export class InSyncSet {
    */
   private isSettled(healthOf: (nodeId: string) => ReplicaHealth): boolean {
     if (this.role.marked.length > 0) return false;
-    for (const { nodeId } of this.role.replicas) {
+    for (let i = 0; i < this.role.replicas.length; i++) {
+      const { nodeId } = this.role.replicas[i]!;
       if (nodeId === this.self) continue;
       if (this.nodes.severityOf(nodeId) !== Severity.none && this.isMember(nodeId)) return false;
       if (healthOf(nodeId) === (this.isMember(nodeId) ? ReplicaHealth.lost : ReplicaHealth.complete)) return false;

@@ -2,7 +2,7 @@
  * Stores the last sequence of each publisher in a queue's log, so that the leader recognises a publish that
  * is sent again after a broken link (rule 20). A publisher is a node in one incarnation (rule 21).
  *
- * The table is derived from the log. Changes above the watermark are kept in an undo list, so that truncating
+ * The table is derived from the log. Changes above the watermark are kept in a list, so that truncating
  * the log also rolls back the table. In a diff sync, it is replaced by the leader's table. It holds at most
  * `PUBLISHERS_MAX` publishers. Beyond that, the ones that have been idle longest are forgotten. Every replica forgets
  * the same publishers, because the log determines them.
@@ -11,6 +11,8 @@
  * So are the rows of the queue's bound (see bound.ts), which are never displaced.
  */
 import { invariant } from '../../proto/base/invariant.ts';
+import { RingQueue } from '../../proto/base/ring-queue.ts';
+import { pushed } from '../../proto/base/short-lists.ts';
 import { BOUND_ID_MIN, KEYED_ID_MIN } from '../../proto/entry/message.ts';
 import { isBoundId, type Operation, OperationKind, type PublisherRow } from '../../proto/entry/operation.ts';
 import { type KeyRemoval, RecentKeys } from '../../proto/entry/recent-keys.ts';
@@ -36,20 +38,32 @@ class Entry {
   }
 }
 
-/** The entry that the operation at position `at` replaced. Sequence -1: there was none. */
-class Undo {
+/** What the operation at position `at` did to one row. Sequence -1 stands for a missing row. */
+class Change {
   readonly at: number;
   readonly publisherId: number;
   readonly sequence: number;
-  readonly position: number;
+  readonly formerSequence: number;
+  readonly formerPosition: number;
 
-  constructor(at: number, publisherId: number, sequence: number, position: number) {
+  constructor(at: number, publisherId: number, sequence: number, former: Entry = MISSING) {
     this.at = at;
     this.publisherId = publisherId;
     this.sequence = sequence;
-    this.position = position;
+    this.formerSequence = former.sequence;
+    this.formerPosition = former.position;
+  }
+
+  get row(): PublisherRow {
+    return { publisherId: this.publisherId, sequence: this.sequence, position: this.sequence < 0 ? -1 : this.at };
+  }
+
+  get formerRow(): PublisherRow {
+    return { publisherId: this.publisherId, sequence: this.formerSequence, position: this.formerPosition };
   }
 }
+
+const MISSING = new Entry(-1, -1);
 
 export class PublisherTable implements KeyRemoval {
   private entries = new Map<number, Entry>();
@@ -57,9 +71,8 @@ export class PublisherTable implements KeyRemoval {
   private keys: RecentKeys | null = null;
   /** Position of the operation that is adding a key. */
   private keyAt = 0;
-  /** The undo list, oldest first. The entries from `undoFrom` on are in use. */
-  private undo: Undo[] = [];
-  private undoFrom = 0;
+  /** The changes above the watermark, the oldest first. */
+  private readonly changes = new RingQueue<Change>();
   /** Number of publishers that were forgotten because there were too many. A metric. */
   forgotten = 0;
 
@@ -101,13 +114,13 @@ export class PublisherTable implements KeyRemoval {
     const entry = this.entries.get(publisherId);
     if (entry !== undefined) {
       if (sequence <= entry.sequence) return; // a quorum queue has appended an old message again
-      this.undo.push(new Undo(at, publisherId, entry.sequence, entry.position));
+      this.changes.push(new Change(at, publisherId, sequence, entry));
       entry.sequence = sequence;
       entry.position = at;
       return;
     }
     if (this.entries.size >= PUBLISHERS_MAX) this.makeRoom(at);
-    this.undo.push(new Undo(at, publisherId, -1, -1));
+    this.changes.push(new Change(at, publisherId, sequence));
     this.entries.set(publisherId, new Entry(sequence, at));
   }
 
@@ -116,11 +129,11 @@ export class PublisherTable implements KeyRemoval {
     if (this.keys.positionOf(id, sequence) >= 0) return; // a quorum queue has appended an old message again
     this.keyAt = at;
     this.keys.add(id, sequence, at, this);
-    this.undo.push(new Undo(at, id, -1, -1));
+    this.changes.push(new Change(at, id, sequence));
   }
 
   onKeyRemoved(id: number, sequence: number, position: number): void {
-    this.undo.push(new Undo(this.keyAt, id, sequence, position));
+    this.changes.push(new Change(this.keyAt, id, -1, new Entry(sequence, position)));
   }
 
   private setKeys(rows: PublisherRow[]): void {
@@ -146,22 +159,22 @@ export class PublisherTable implements KeyRemoval {
       const kept: PublisherRow[] = [];
       for (const row of this.keys.rows()) {
         if (row.publisherId < numbers[i]! || row.publisherId > numbers[i + 1]!) kept.push(row);
-        else this.undo.push(new Undo(position, row.publisherId, row.sequence, row.position));
+        else this.changes.push(new Change(position, row.publisherId, -1, row));
       }
       this.setKeys(kept);
     }
   }
 
   private drop(at: number, publisherId: number, entry: Entry): void {
-    this.undo.push(new Undo(at, publisherId, entry.sequence, entry.position));
+    this.changes.push(new Change(at, publisherId, -1, entry));
     this.entries.delete(publisherId);
   }
 
   /** Undoes the effects of all operations above `last`. */
   truncate(last: number): void {
     const formerKeys = new Map<number, PublisherRow>();
-    while (this.undo.length > this.undoFrom && this.undo[this.undo.length - 1]!.at > last) {
-      const { publisherId, sequence, position } = this.undo.pop()!;
+    while (this.changes.length > 0 && this.changes.peekLast()!.at > last) {
+      const { publisherId, sequence, position } = this.changes.pop()!.formerRow;
       if (publisherId >= KEYED_ID_MIN) formerKeys.set(publisherId, { publisherId, sequence, position });
       else if (sequence < 0) this.entries.delete(publisherId);
       else this.entries.set(publisherId, new Entry(sequence, position));
@@ -172,20 +185,23 @@ export class PublisherTable implements KeyRemoval {
   }
 
   /**
-   * Makes all changes up to the watermark permanent. Returns the rows to write to disk: the state of each changed
-   * publisher at that watermark.
+   * Makes all changes up to the watermark permanent. Returns the rows to write to disk, in order. The last row of each
+   * publisher is its state at that watermark.
    */
   commit(watermark: number): readonly PublisherRow[] {
-    if (this.undoFrom === this.undo.length || this.undo[this.undoFrom]!.at > watermark) return NO_ROWS;
-    const changed = new Set<number>();
-    while (this.undoFrom < this.undo.length && this.undo[this.undoFrom]!.at <= watermark) {
-      changed.add(this.undo[this.undoFrom++]!.publisherId);
+    let rows: PublisherRow[] | null = null;
+    for (let change = this.firstUpTo(watermark); change !== null; ) {
+      this.changes.shift();
+      const next = this.firstUpTo(watermark);
+      if (next?.publisherId !== change.publisherId) rows = pushed(rows, change.row);
+      change = next;
     }
-    if (this.undoFrom * 2 > this.undo.length) {
-      this.undo.splice(0, this.undoFrom);
-      this.undoFrom = 0;
-    }
-    return this.rowsAt(watermark, changed);
+    return rows ?? NO_ROWS;
+  }
+
+  private firstUpTo(position: number): Change | null {
+    const change = this.changes.peek();
+    return change !== null && change.at <= position ? change : null;
   }
 
   /**
@@ -193,27 +209,14 @@ export class PublisherTable implements KeyRemoval {
    * commit.
    */
   all(position: number): PublisherRow[] {
-    const ids = new Set(this.entries.keys());
-    for (const { publisherId } of this.keys?.rows() ?? []) ids.add(publisherId);
-    for (let i = this.undoFrom; i < this.undo.length; i++) ids.add(this.undo[i]!.publisherId);
-    return this.rowsAt(position, ids).filter((row) => row.sequence >= 0);
-  }
-
-  private rowsAt(position: number, publisherIds: ReadonlySet<number>): PublisherRow[] {
-    let later: Map<number, Undo> | null = null;
-    for (let i = this.undo.length - 1; i >= this.undoFrom; i--) {
-      const undo = this.undo[i]!;
-      if (undo.at <= position) break;
-      later ??= new Map();
-      later.set(undo.publisherId, undo);
+    const rows = new Map<number, PublisherRow>();
+    for (const [publisherId, entry] of this.entries) rows.set(publisherId, { publisherId, ...entry });
+    for (const row of this.keys?.rows() ?? []) rows.set(row.publisherId, row);
+    for (let i = this.changes.length - 1; i >= 0 && this.changes.at(i).at > position; i--) {
+      const { formerRow } = this.changes.at(i);
+      rows.set(formerRow.publisherId, formerRow);
     }
-    const rows: PublisherRow[] = [];
-    for (const publisherId of publisherIds) {
-      const now = later?.get(publisherId) ?? this.entries.get(publisherId) ?? this.keys?.get(publisherId);
-      if (now === undefined) rows.push({ publisherId, sequence: -1, position: -1 });
-      else rows.push({ publisherId, sequence: now.sequence, position: now.position });
-    }
-    return rows;
+    return [...rows.values()].filter((row) => row.sequence >= 0);
   }
 
   /** Replaces the table with that of another log. Earlier changes cannot be undone any more. */
@@ -222,7 +225,6 @@ export class PublisherTable implements KeyRemoval {
     invariant(publishers.length <= PUBLISHERS_MAX, 'a table of publishers is bounded');
     this.entries = new Map(publishers.map((row) => [row.publisherId, new Entry(row.sequence, row.position)]));
     this.setKeys(rows.filter(({ publisherId }) => publisherId >= KEYED_ID_MIN));
-    this.undo = [];
-    this.undoFrom = 0;
+    this.changes.clear();
   }
 }

@@ -14,6 +14,10 @@ interface WaitingJoin {
 export class WaitingJoins {
   private readonly joins = new Map<string, WaitingJoin>();
 
+  get isEmpty(): boolean {
+    return this.joins.size === 0;
+  }
+
   /** Keeps the join and returns true if `appliedIndex` is too low to answer it. */
   defer(nodeId: string, join: JoinFrame, appliedIndex: number): boolean {
     const key = `${join.queueId} ${nodeId}`;

@@ -6,7 +6,7 @@
  * uses the reader turns it into an error of its protocol.
  */
 import { isUtf8 } from 'node:buffer';
-import { readU32BE } from './integers.ts';
+import { readU32BE, readU64BE } from './integers.ts';
 
 /** Thrown when the range ends in the middle of a value. */
 export class EndOfBytes extends Error {
@@ -31,8 +31,6 @@ export function isUtf8Range(bytes: Buffer, start: number, end: number): boolean 
   }
   return true;
 }
-
-const TWO_TO_32 = 4_294_967_296;
 
 export class ByteReader {
   readonly bytes: Buffer;
@@ -84,8 +82,7 @@ export class ByteReader {
 
   /** Reads a number, which is exact below 2^53. A larger value is rounded, but never to one below 2^53. */
   u64(): number {
-    const at = this.take(8);
-    return readU32BE(this.bytes, at) * TWO_TO_32 + readU32BE(this.bytes, at + 4);
+    return readU64BE(this.bytes, this.take(8));
   }
 
   f32(): number {

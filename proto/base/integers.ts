@@ -11,12 +11,12 @@ export function readU32BE(bytes: Uint8Array, at: number): number {
 }
 
 export function readU48BE(bytes: Uint8Array, at: number): number {
-  return ((bytes[at]! << 8) | bytes[at + 1]!) * TWO_TO_32 + readU32BE(bytes, at + 2);
+  return joined((bytes[at]! << 8) | bytes[at + 1]!, readU32BE(bytes, at + 2));
 }
 
 /** Exact up to 2 ** 53. */
 export function readU64BE(bytes: Uint8Array, at: number): number {
-  return readU32BE(bytes, at) * TWO_TO_32 + readU32BE(bytes, at + 4);
+  return joined(readU32BE(bytes, at), readU32BE(bytes, at + 4));
 }
 
 export function readU16LE(bytes: Uint8Array, at: number): number {
@@ -28,7 +28,12 @@ export function readU32LE(bytes: Uint8Array, at: number): number {
 }
 
 export function readU48LE(bytes: Uint8Array, at: number): number {
-  return readU32LE(bytes, at) + readU16LE(bytes, at + 4) * TWO_TO_32;
+  return joined(readU16LE(bytes, at + 4), readU32LE(bytes, at));
+}
+
+/** The product would make a floating-point number even of a small value, and V8 allocates each such field. */
+function joined(high: number, low: number): number {
+  return high === 0 ? low : high * TWO_TO_32 + low;
 }
 
 export function writeU32BE(bytes: Uint8Array, at: number, value: number): number {

@@ -16,6 +16,7 @@
  *
  * In production `schedule` is `setImmediate`; in the simulator it adds to the simulated event list.
  */
+import { RingQueue } from './ring-queue.ts';
 import { StepWatch } from './step-watch.ts';
 
 export const TurnStage = { queues: 0, stores: 1, confirms: 2, sockets: 3, disk: 4, input: 5 } as const;
@@ -41,8 +42,7 @@ export interface Flushable {
 export class TurnQueue {
   readonly steps = new StepWatch(() => this.requestEnd());
   private readonly schedule: (run: () => void) => void;
-  private readonly dirty: Flushable[][] = [[], [], [], [], [], []];
-  private spare: Flushable[] = [];
+  private readonly dirty = STAGE_NAMES.map(() => new RingQueue<Flushable>());
   private isScheduled = false;
   private isEnding = false;
 
@@ -77,34 +77,36 @@ export class TurnQueue {
     for (let stage = 0; stage < this.dirty.length; stage++) this.flushStage(stage);
     this.isEnding = false;
     this.steps.end();
-    const isMore = this.dirty.some((items) => items.length > 0);
-    if (isMore) this.scheduleEnd();
+    if (this.dirty.some(hasItems)) this.scheduleEnd();
   };
 
   private flushStage(stage: number): void {
     const items = this.dirty[stage]!;
-    if (items.length === 0) return;
-    this.dirty[stage] = this.spare; // items that a flush marks dirty in its own stage wait for the next turn
-    if (items.length > DEFERRABLE_PER_TURN_MAX) moveSurplus(items, this.spare);
-    for (let i = 0; i < items.length; i++) {
-      const item = items[i]!;
+    // Items that a flush marks dirty in its own stage wait for the next turn.
+    let count = items.length > DEFERRABLE_PER_TURN_MAX ? putSurplusLast(items) : items.length;
+    for (; count > 0; count--) {
+      const item = items.shift()!;
       item.isDirty = false;
       const sinceMs = this.steps.nowMs();
       item.flush();
       if (this.steps.isLongest(sinceMs)) this.steps.part = item.workText ?? STAGE_NAMES[stage]!;
     }
-    items.length = 0;
-    this.spare = items;
   }
 }
 
-/** Keeps the order in both lists. */
-function moveSurplus(items: Flushable[], later: Flushable[]): void {
-  let keptCount = 0;
+function hasItems(items: RingQueue<Flushable>): boolean {
+  return items.length > 0;
+}
+
+/** Returns the number of items before the surplus. Both parts keep their order. */
+function putSurplusLast(items: RingQueue<Flushable>): number {
+  const surplus: Flushable[] = [];
   let deferrableCount = 0;
-  for (const item of items) {
-    if (item.isDeferrable === true && ++deferrableCount > DEFERRABLE_PER_TURN_MAX) later.push(item);
-    else items[keptCount++] = item;
+  for (let count = items.length; count > 0; count--) {
+    const item = items.shift()!;
+    if (item.isDeferrable === true && ++deferrableCount > DEFERRABLE_PER_TURN_MAX) surplus.push(item);
+    else items.push(item);
   }
-  items.length = keptCount;
+  for (const item of surplus) items.push(item);
+  return items.length - surplus.length;
 }

@@ -181,11 +181,12 @@ export function readOperations(
   first: number,
   count: number,
 ): Operation[] {
-  const operations: Operation[] = [];
+  if (count * HEAD_BYTES > end - start) throw new RangeError(`${count} operations in ${end - start} bytes`);
+  const operations = new Array<Operation>(count);
   let at = start;
   for (let i = 0; i < count; i++) {
     const last = operationEnd(bytes, at, end);
-    operations.push(readOperation(bytes, at + 4, last, epoch, first + i));
+    operations[i] = readOperation(bytes, at + 4, last, epoch, first + i);
     at = last;
   }
   if (at !== end) throw new RangeError(`${end - at} bytes follow the last of ${count} operations`);

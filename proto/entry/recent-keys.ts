@@ -84,11 +84,6 @@ export class RecentKeys {
     this.size++;
   }
 
-  get(id: number): PublisherRow | undefined {
-    const slot = this.slotOf(id);
-    return slot === NONE ? undefined : this.rowAt(slot);
-  }
-
   /** Returns all keys, oldest first. */
   rows(): PublisherRow[] {
     const rows: PublisherRow[] = [];

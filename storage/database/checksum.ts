@@ -13,7 +13,7 @@ import { readU32LE, writeU32LE } from '../../proto/base/integers.ts';
 export const VALUE_HEADER_BYTES = 5;
 export const VALUE_VERSION = 1;
 /** Up to this size, a loop in JavaScript is faster than a view and a call of zlib. */
-const SHORT_BYTES = 64;
+const SHORT_BYTES = 128;
 const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => ~crc32(Buffer.of(byte), 0xffffffff));
 const POLYNOMIAL = 0xedb88320 | 0;
 /** At index i: x^(8 * 2^i). */

@@ -52,9 +52,9 @@ export function writeQueueState(
   writer.number(nextPosition);
   writer.number(lastEpoch);
   let count = 0;
-  for (const lane of lanes) if (lane !== null) count++;
+  for (let i = 0; i < lanes.length; i++) if (lanes[i] !== null) count++;
   writer.number(count);
-  for (const lane of lanes) if (lane !== null) writeLane(writer, lane);
+  for (let i = 0; i < lanes.length; i++) if (lanes[i] !== null) writeLane(writer, lanes[i]!);
 }
 
 function writeLane(writer: VarintWriter, state: WrittenLane): void {
@@ -79,7 +79,8 @@ function writeLane(writer: VarintWriter, state: WrittenLane): void {
 
 function writeRanges(writer: VarintWriter, ranges: readonly PositionRange[]): void {
   writer.number(ranges.length);
-  for (const { first, last } of ranges) {
+  for (let i = 0; i < ranges.length; i++) {
+    const { first, last } = ranges[i]!;
     writer.number(first);
     writer.number(last - first);
   }

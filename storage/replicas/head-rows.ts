@@ -38,7 +38,10 @@ export class HeadRows {
   dropOperations(first: number, last: number): void {
     const { settles } = this;
     let kept = 0;
-    for (const settle of settles) if (settle.position < first || settle.position > last) settles[kept++] = settle;
+    for (let i = 0; i < settles.length; i++) {
+      const settle = settles[i]!;
+      if (settle.position < first || settle.position > last) settles[kept++] = settle;
+    }
     while (settles.length > kept) settles.pop();
   }
 
@@ -82,14 +85,16 @@ export class HeadRows {
   write(writer: VarintWriter): void {
     if (this.settles.length === 0 && this.publishers.length === 0) return;
     writer.number(this.settles.length);
-    for (const { kind, position, isPersistent, numbers } of this.settles) {
+    for (let i = 0; i < this.settles.length; i++) {
+      const { kind, position, isPersistent, numbers } = this.settles[i]!;
       writer.number(position);
       writer.byte(kind === OperationKind.bound ? BOUND : Number(isPersistent));
       writer.number(numbers.length);
-      for (const number of numbers) writer.number(number);
+      for (let j = 0; j < numbers.length; j++) writer.number(numbers[j]!);
     }
     writer.number(this.publishers.length);
-    for (const { publisherId, sequence, position } of this.publishers) {
+    for (let i = 0; i < this.publishers.length; i++) {
+      const { publisherId, sequence, position } = this.publishers[i]!;
       writer.number(publisherId);
       writer.number(sequence);
       writer.number(position);

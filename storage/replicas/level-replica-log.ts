@@ -9,6 +9,7 @@
  * next synced commit therefore writes their changed rows again.
  */
 
+import { ownBytes } from '../../proto/base/copy-bytes.ts';
 import { invariant } from '../../proto/base/invariant.ts';
 import { PositionSet } from '../../proto/base/position-set.ts';
 import {
@@ -21,7 +22,7 @@ import {
 import type { ReturnRow } from '../../proto/entry/return-row.ts';
 import type { CommitSource } from '../database/database.ts';
 import type { WriteBatch } from '../database/key-value.ts';
-import { POSITION_MAX } from '../database/message-keys.ts';
+import { POSITION_MAX, Prefix, persistentHead, queueKey } from '../database/message-keys.ts';
 import { type ChainEntry, chainEntry } from '../messages/chain-entry.ts';
 import type { LogStore } from '../messages/log-store.ts';
 import type { RangePages } from '../messages/range-pages.ts';
@@ -58,6 +59,8 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
   private readonly store: LogStore;
   private readonly listener: ReplicaLogListener;
   private readonly chains: ReplicaChain[];
+  private readonly headKey: Buffer;
+  private readonly stateKey: Buffer;
   private last: number;
   private watermark: number;
   private history: EpochStart[];
@@ -106,6 +109,8 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
     this.listener = listener;
     this.recovered = recovered;
     this.chains = [...start.chains];
+    this.headKey = ownBytes(persistentHead(Prefix.replica, queueId));
+    this.stateKey = ownBytes(queueKey(queueId));
     this.last = recovered.last;
     this.watermark = recovered.watermark;
     this.history = [...recovered.history];
@@ -177,7 +182,10 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
   }
 
   private chainOf(lane: number, isPersistent: boolean): ReplicaChain {
-    for (const chain of this.chains) if (chain.lane === lane && chain.isPersistent === isPersistent) return chain;
+    for (let i = 0; i < this.chains.length; i++) {
+      const known = this.chains[i]!;
+      if (known.lane === lane && known.isPersistent === isPersistent) return known;
+    }
     const chain = newChain(this.store, this.queueId, lane, isPersistent);
     this.chains.push(chain);
     return chain;
@@ -218,14 +226,17 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
   commit(position: number, rows: readonly PublisherRow[]): void {
     this.watermark = position;
     this.tables.dropOperations(0, position);
-    for (const row of rows) this.tables.putRow(row);
+    for (let i = 0; i < rows.length; i++) this.tables.putRow(rows[i]!);
     // A crash may restore an older watermark, together with the operations above it. A bound must not be lost between them.
     this.changedByWatermark(rows.some(isBoundRow));
   }
 
   settle(first: number, last: number): void {
     let isSyncDue = false;
-    for (const chain of this.chains) if (chain.settle(first, last) && chain.isPersistent) isSyncDue = true;
+    for (let i = 0; i < this.chains.length; i++) {
+      const chain = this.chains[i]!;
+      if (chain.settle(first, last) && chain.isPersistent) isSyncDue = true;
+    }
     this.lossy.remove(first, last);
     if (this.tables.returns?.drop(first, last) === true) isSyncDue = true;
     this.changedByWatermark(isSyncDue);
@@ -398,7 +409,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
       this.runningChanges = this.writtenChanges;
       return;
     }
-    if (this.upkeep.isBlocking || !this.chains.every((chain) => chain.isReady)) {
+    if (this.upkeep.isBlocking || !this.chains.every(isReady)) {
       this.runningChanges = this.writtenChanges; // nothing of this log is in the commit
       this.upkeep.next();
       return;
@@ -409,8 +420,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
     this.runningChanges = this.changes;
     this.takeBytes();
     this.unwrittenWatermarks = 0;
-    const isCollected = this.chains.some((chain) => chain.isPersistent && chain.collecting !== null);
-    const isSync = this.isSyncDue || isCollected;
+    const isSync = this.isSyncDue || this.chains.some(isCollectedOnDisk);
     this.isSyncDue = false;
     if (isSync) batch.isSync = true;
     this.isAnswering = !this.isSyncing;
@@ -419,15 +429,10 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
     this.upkeep.damagedKeys?.writeInto(batch);
     this.writeChains(batch);
     this.tables.writeRows(batch, isSync);
-    const { last, watermark, history, adoptedLast } = this;
+    const { last, watermark, history } = this;
+    const adoptedLast = this.chains.reduce(higherAdopted, -1);
     const syncPosition = this.isSyncing ? this.syncPosition : -1;
-    putHead(batch, this.queueId, { last, watermark, syncPosition, adoptedLast, history, rows: this.tables.headRows });
-  }
-
-  private get adoptedLast(): number {
-    let last = -1;
-    for (const chain of this.chains) last = Math.max(last, chain.adoptedLast);
-    return last;
+    putHead(batch, this.headKey, { last, watermark, syncPosition, adoptedLast, history, rows: this.tables.headRows });
   }
 
   /** Marks the log as removed. This is synced, because a start must not mistake the remaining rows for a log. */
@@ -442,14 +447,15 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
   }
 
   private writeChains(batch: WriteBatch): void {
-    for (const chain of this.chains) {
+    for (let i = 0; i < this.chains.length; i++) {
+      const chain = this.chains[i]!;
       batch.noteBacklog(this.queueId, chain.bodyBytes);
       chain.writeInto(batch);
       if (chain.dead.isThere) this.store.reclaimer.addSpan(chain.dead);
       if (chain.isPersistent && chain.isChanged) this.isStateChanged = true;
       chain.isChanged = false;
     }
-    if (this.isStateChanged) writeState(batch, this.queueId, this.last, this.history, this.chains);
+    if (this.isStateChanged) writeState(batch, this.stateKey, this.last, this.history, this.chains);
     this.isStateChanged = false;
   }
 
@@ -491,6 +497,20 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
     this.store.forgetLog(this.queueId);
     this.store.database.markDirty(this);
   }
+}
+
+// These functions are not written where they are used, because every commit would allocate them.
+
+function isReady(chain: ReplicaChain): boolean {
+  return chain.isReady;
+}
+
+function isCollectedOnDisk(chain: ReplicaChain): boolean {
+  return chain.isPersistent && chain.collecting !== null;
+}
+
+function higherAdopted(last: number, chain: ReplicaChain): number {
+  return Math.max(last, chain.adoptedLast);
 }
 
 function isBoundRow({ publisherId }: PublisherRow): boolean {

@@ -16,6 +16,7 @@
 import { invariant } from '../../proto/base/invariant.ts';
 import { PositionSet } from '../../proto/base/position-set.ts';
 import type { RangeCursor } from '../../proto/base/range-passes.ts';
+import { pushed } from '../../proto/base/short-lists.ts';
 import { RecordReader } from '../../proto/entry/entry-codec.ts';
 import type { KeyValue, WriteBatch } from '../database/key-value.ts';
 import { KeySpace, POSITION_MAX, Prefix } from '../database/message-keys.ts';
@@ -185,7 +186,7 @@ export class ReplicaChain {
     invariant(entry.position > this.last, 'positions of a chain rise');
     this.settled.add(this.last + 1, entry.position - 1);
     this.last = entry.position;
-    this.pending.push(entry);
+    this.pending = pushed(this.pending, entry);
     this.counted(entry);
   }
 
@@ -292,7 +293,7 @@ export class ReplicaChain {
     this.leaves(bodyBytesAt(record, position));
     if (--record.live > 0) return;
     this.recent.drop(record);
-    this.deadRecords.push(record.key);
+    this.deadRecords = pushed(this.deadRecords, record.key);
   }
 
   /** Stops tracking a record in memory. */
@@ -408,25 +409,32 @@ export class ReplicaChain {
   }
 
   writeInto(batch: WriteBatch): void {
-    for (const key of this.deadRecords) this.deleteRecord(batch, key);
-    this.deadRecords.length = 0;
-    this.windows.sort((a, b) => a.key - b.key);
-    for (const window of this.windows) this.applyWindow(batch, window);
+    const { deadRecords, pending } = this;
+    for (let i = 0; i < deadRecords.length; i++) this.deleteRecord(batch, deadRecords[i]!);
+    if (deadRecords.length > 0) this.deadRecords = [];
+    if (this.windows.length > 0) this.applyWindows(batch);
     invariant(this.inserts.length === 0, 'every message that is inserted has its place');
     if (this.collecting !== null) this.endCollecting(this.collecting);
-    this.windows = this.gap === null ? [] : [this.gap];
-    this.gap = null;
-    this.writtenLast = Math.min(this.writtenLast, this.cutAt);
+    this.writtenLast = Math.max(Math.min(this.writtenLast, this.cutAt), this.insertedLast);
+    this.insertedLast = -1;
     this.windowsCutAt = Infinity;
     this.cutAt = Infinity;
     this.gone.clear();
-    const entries = this.pending;
-    this.pending = [];
-    for (const { position } of this.uncollected.isEmpty ? [] : entries) this.uncollected.remove(position, position);
-    putRecords(batch, this.records, entries, this.recent);
+    if (pending.length > 0) this.writePending(batch, pending);
     while (this.recent.isOverBudget) this.forget(this.recent.shift()!);
-    this.writtenLast = Math.max(this.writtenLast, this.insertedLast, entries.at(-1)?.position ?? -1);
-    this.insertedLast = -1;
+  }
+
+  private writePending(batch: WriteBatch, entries: readonly ChainEntry[]): void {
+    this.pending = [];
+    if (!this.uncollected.isEmpty) for (const { position } of entries) this.uncollected.remove(position, position);
+    putRecords(batch, this.records, entries, this.recent);
+    this.writtenLast = Math.max(this.writtenLast, entries[entries.length - 1]!.position);
+  }
+
+  private applyWindows(batch: WriteBatch): void {
+    for (const window of this.windows.sort((a, b) => a.key - b.key)) this.applyWindow(batch, window);
+    this.windows = this.gap === null ? [] : [this.gap];
+    this.gap = null;
   }
 
   private endCollecting(collected: PositionSet): void {

@@ -53,19 +53,21 @@ export class ReplicaRows {
 export const writer = new VarintWriter();
 const operationWriter = new ByteWriter();
 
-export function putHead(batch: WriteBatch, queueId: number, head: ReplicaHead): void {
+/** @param key the row `r` of the queue */
+export function putHead(batch: WriteBatch, key: Buffer, head: ReplicaHead): void {
   writer.start();
   writer.number(head.last + 1);
   writer.number(head.watermark + 1);
   writer.number(head.syncPosition + 1);
   writer.number(head.adoptedLast + 1);
   writer.number(head.history.length);
-  for (const { epoch, first } of head.history) {
+  for (let i = 0; i < head.history.length; i++) {
+    const { epoch, first } = head.history[i]!;
     writer.number(epoch);
     writer.number(first);
   }
   head.rows.write(writer);
-  batch.put(persistentHead(Prefix.replica, queueId), writtenValue(batch, writer));
+  batch.put(key, writtenValue(batch, writer));
 }
 
 /** Marks the remaining rows as those of a removed replica. */

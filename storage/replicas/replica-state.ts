@@ -6,31 +6,37 @@
 import { PositionSet } from '../../proto/base/position-set.ts';
 import type { EpochStart } from '../../proto/entry/operation.ts';
 import type { WriteBatch } from '../database/key-value.ts';
-import { KeySpace, Prefix, queueKey } from '../database/message-keys.ts';
+import { KeySpace, Prefix, queueIdOf } from '../database/message-keys.ts';
 import { writtenValue } from '../database/varint.ts';
 import { type LaneState, type ListedRanges, type WrittenLane, writeQueueState } from '../messages/queue-record.ts';
 import { INLINE_RANGES_MAX } from '../messages/queue-state-writer.ts';
 import { type ChainStore, newChain, type ReplicaChain } from './replica-chain.ts';
 import { putPages, writer } from './replica-rows.ts';
 
+/** @param key that of the queue's record */
 export function writeState(
   batch: WriteBatch,
-  queueId: number,
+  key: Buffer,
   last: number,
   history: readonly EpochStart[],
   all: readonly ReplicaChain[],
 ): void {
-  let ranges = 0;
-  for (const chain of all) if (chain.isPersistent) ranges += chain.settled.rangeCount;
-  for (const chain of all) {
+  const queueId = queueIdOf(key);
+  const ranges = all.reduce(withPersistentRanges, 0);
+  for (let i = 0; i < all.length; i++) {
+    const chain = all[i]!;
     if (!chain.isPersistent) continue;
     choosePaging(batch, queueId, chain, ranges);
     if (chain.isPaged) putPages(batch, Prefix.settled, queueId, chain.lane, chain.settled, true);
-    else chain.settled.changedPages.clear();
+    else if (chain.settled.changedPages.size > 1) chain.settled.changedPages.clear(); // `clear` allocates
     putPages(batch, Prefix.uncollected, queueId, chain.lane, chain.uncollected, true);
   }
   writeQueueState(writer, last + 1, history.at(-1)?.epoch ?? 0, all.map(writtenLane));
-  batch.put(queueKey(queueId), writtenValue(batch, writer));
+  batch.put(key, writtenValue(batch, writer));
+}
+
+function withPersistentRanges(count: number, chain: ReplicaChain): number {
+  return chain.isPersistent ? count + chain.settled.rangeCount : count;
 }
 
 function choosePaging(batch: WriteBatch, queueId: number, chain: ReplicaChain, ranges: number): void {

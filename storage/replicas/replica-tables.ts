@@ -73,7 +73,10 @@ export class ReplicaTables {
 
   dropOperations(first: number, last: number): void {
     this.headRows.dropOperations(first, last);
-    if (this.operationsAt.length === 0) return;
+    if (this.operationsAt.length > 0) this.dropOperationRows(first, last);
+  }
+
+  private dropOperationRows(first: number, last: number): void {
     const isKept = (position: number): boolean => position < first || position > last;
     if (this.operationsAt.every(isKept)) return;
     // The new operations are the last ones, and have no row to delete.

@@ -73,13 +73,16 @@ export class ReplicaUpkeep {
 
   /** Whether the next commit must write into a range that is being deleted. */
   get isSweptOver(): boolean {
-    for (const chain of this.chains) if (chain.needsWindows && chain.sweeps.length > 0) return true;
-    return false;
+    return this.chains.some(isSweptOver);
   }
 
   /** Starts the next read. Call it after each commit, and when a commit has to wait. */
   next(): void {
     if (this.isReading || this.isStopped) return;
+    if (this.dropRequest !== null || this.counting.length > 0 || this.chains.some(hasWork)) this.startWork();
+  }
+
+  private startWork(): void {
     for (const chain of this.chains) if (chain.sweeps.length > 0) this.sweep(chain);
     if (this.dropRequest !== null) this.scan(this.dropRequest);
     if (this.isReading || this.isHalted) return;
@@ -183,4 +186,12 @@ export class ReplicaUpkeep {
     if (!this.isStopped) this.store.reclaimer.addSpan(chain.dead);
     this.hasChanged(true);
   }
+}
+
+function hasWork({ sweeps, needsWindows, uncollected }: ReplicaChain): boolean {
+  return sweeps.length > 0 || needsWindows || !uncollected.isEmpty;
+}
+
+function isSweptOver({ needsWindows, sweeps }: ReplicaChain): boolean {
+  return needsWindows && sweeps.length > 0;
 }

@@ -98,8 +98,8 @@ export const LOG_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a truncation restores the table of publishers (rule 20)',
     file: PUBLISHERS,
-    from: 'this.undo[this.undo.length - 1].at > last',
-    to: 'this.undo[this.undo.length - 1].at > Infinity',
+    from: 'this.changes.peekLast().at > last',
+    to: 'this.changes.peekLast().at > Infinity',
     by: { walks: 'crash' },
   },
   {
