@@ -127,15 +127,9 @@ async function count() {
   const cluster = await start({ variables: probe });
   const totals = async () => {
     await sleep(500); // for the last settles, and the next report of the probe
-    const urls = cluster.nodes.map(({ ports }) => `http://127.0.0.1:${ports.prometheus}/metrics`);
-    const lines = (await Promise.all(urls.map(async (url) => (await fetch(url)).text()))).join('\n').split('\n');
-    const sumOf = (name) => {
-      const samples = lines.filter((line) => line.split(/[{ ]/)[0] === name);
-      if (samples.length === 0) throw new Error(`the nodes have no metric ${name}`);
-      return samples.reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0);
-    };
+    const sums = await cluster.sumsOf(Object.values(counters));
     const allocated = readdirSync(folder).map((name) => Number(readFileSync(join(folder, name), 'latin1')));
-    return [...Object.values(counters).map(sumOf), allocated.reduce((sum, bytes) => sum + bytes, 0)];
+    return [...sums, allocated.reduce((sum, bytes) => sum + bytes, 0)];
   };
   const rows = [];
   for (const key of keys.filter((it) => workloads[it].isSteady)) {

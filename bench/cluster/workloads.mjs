@@ -17,7 +17,7 @@ const backlog = [
 const preload = { confirm: 100, 'ack-every': 50, prefetch: 500, preload: 500_000 };
 
 /** @param clients queues, publishers and consumers */
-function workload(title, figures, [queues, publishers, consumers], options) {
+export function workload(title, figures, [queues, publishers, consumers], options) {
   const all = { size: 1024, 'ack-every': 1, queues, publishers, consumers, ...options };
   const load = [
     '--durable',

@@ -82,6 +82,17 @@ class WarrenCluster {
     throw new Error('the cluster has no controller');
   }
 
+  /** Returns the sum of each metric over all nodes and labels. */
+  async sumsOf(names) {
+    const urls = this.nodes.map(({ ports }) => `http://127.0.0.1:${ports.prometheus}/metrics`);
+    const lines = (await Promise.all(urls.map(async (url) => (await fetch(url)).text()))).join('\n').split('\n');
+    return names.map((name) => {
+      const samples = lines.filter((line) => line.split(/[{ ]/)[0] === name);
+      if (samples.length === 0) throw new Error(`the nodes have no metric ${name}`);
+      return samples.reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0);
+    });
+  }
+
   /** @param definition the policy as JSON */
   async setPolicy(name, pattern, definition) {
     await this.control(0, 'set_policy', name, pattern, definition);

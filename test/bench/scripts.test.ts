@@ -14,6 +14,7 @@ const rate = /\| [1-9][\d,.]*\/s \|/;
 const runs: Readonly<Record<string, readonly [words: string, result: RegExp]>> = {
   'amqp10.mjs': [`--only C ${warren}`, rate],
   'backup.mjs': ['--megabytes 5', /\| restore \| [\d.]*[1-9]/],
+  'capacity.mjs': [`--nodes 3 --warmup 0 ${once}`, rate],
   'chart.mjs': ['--print', /<\/svg>/],
   'compare.mjs': [`--against . --only C --starts 1 --warmup 0 ${once}`, /\| [+-][\d.]+ % \|/],
   'everyday.mjs': [`--only W1 ${warren}`, rate],
