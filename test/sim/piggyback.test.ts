@@ -9,10 +9,13 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { HELD_MS_MAX } from '../../cluster/replication/when-to-send.ts';
 import { type Queue, SettleOutcome } from '../../node/broker/queue/queue.ts';
+import { methodFrame } from '../../proto/amqp091/frame-writer.ts';
+import type { Method } from '../../proto/amqp091/methods.generated.ts';
 import { OperationKind, readOperations } from '../../proto/entry/operation.ts';
 import { decodeFrame, ReplicationKind } from '../../proto/peer/replication-frames.ts';
 import { joinFrame } from '../../proto/peer/split-frame.ts';
 import { message } from '../broker/support/messages.ts';
+import { FrontEnd } from './costs/amqp-clients.ts';
 import { serveQueues } from './support/pulsed-cluster.ts';
 
 const [QUORUM, MIRRORED] = ['quorum of a@h', 'all of a@h'];
@@ -55,7 +58,7 @@ async function workers(context: TestContext) {
     queue.publish(message('', name, { deliveryMode: 2 }), NOBODY, 0);
     queue.hurry?.();
   };
-  return { world, queue: connection.find(QUORUM)!, holder: holders[0]!, publish, batches, ackedAtMs };
+  return { world, nodes, queue: connection.find(QUORUM)!, holder: holders[0]!, publish, batches, ackedAtMs };
 }
 
 test('the settles and watermarks of a busy queue need no batches of their own', async (context) => {
@@ -102,6 +105,64 @@ test('a settle is not held if a client waits for it, or has closed its channel',
     assert.equal(batches.at(-1)!.hasSettle, true);
   }
 });
+
+const GET: Method = { name: 'basic.get', queue: QUORUM, noAck: false };
+const CONSUME: Method = {
+  name: 'basic.consume',
+  queue: QUORUM,
+  consumerTag: 't',
+  noLocal: false,
+  noAck: false,
+  exclusive: false,
+  noWait: false,
+  arguments: [],
+};
+const CANCEL: Method = { name: 'basic.cancel', consumerTag: 't', noWait: false };
+
+/** The requests that take one message, each with the method that ends it. */
+const TAKES: Record<string, readonly (readonly [Method, Method['name']])[]> = {
+  'basic.get': [[GET, 'basic.get-ok']],
+  'a cancelled consumer': [
+    [CONSUME, 'basic.deliver'],
+    [CANCEL, 'basic.cancel-ok'],
+  ],
+};
+
+for (const [title, requests] of Object.entries(TAKES)) {
+  for (const [index, place] of ['the leader', 'another node'].entries()) {
+    test(`the acks of ${title} on ${place} share commits, until the channel closes`, async (context) => {
+      const { world, nodes, queue, holder, publish, batches } = await workers(context);
+      queue.release(holder);
+      for (let i = 0; i < 30; i++) publish(QUORUM);
+      const received: Method['name'][] = [];
+      const qos: Method = { name: 'basic.qos', prefetchSize: 0, prefetchCount: 1, global: false };
+      const send = new FrontEnd(world, nodes[index]!).connect([qos], ({ name }) => received.push(name));
+      for (let i = 0; i < 10; i++) await world.live(10); // the login needs promises, which run between the calls
+      let deliveryTag = 0;
+      const take = async (): Promise<void> => {
+        for (const [request, answer] of requests) {
+          received.length = 0;
+          send(methodFrame(1, request));
+          for (let ms = 0; ms < 100 && !received.includes(answer); ms++) await world.live(1);
+          assert.ok(received.includes(answer));
+        }
+        send(methodFrame(1, { name: 'basic.ack', deliveryTag: ++deliveryTag, multiple: false }));
+      };
+      const settleCount = (): number => batches.filter(({ hasSettle }) => hasSettle).length;
+
+      for (let i = 0; i < 20; i++) await take();
+      await world.live(100);
+      const count = settleCount();
+      assert.ok(count > 0 && count <= 10, `${count} batches for 20 acks`);
+
+      await take();
+      await world.live(1);
+      send(methodFrame(1, { name: 'channel.close', replyCode: 200, replyText: '', classId: 0, methodId: 0 }));
+      await world.live(5);
+      assert.equal(settleCount(), count + 1);
+    });
+  }
+}
 
 test('a worker with prefetch 1 gets its next message before the settle is sent', async (context) => {
   const { world, publish, batches, ackedAtMs } = await workers(context);

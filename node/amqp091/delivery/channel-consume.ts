@@ -44,6 +44,8 @@ type HeldDelivery = Parameters<ConsumerOwner['deliver']>;
 const TWO_TO_32 = 4_294_967_296;
 /** Time after which a timeout of basic.get is tried again, if the channel was waiting for an answer. */
 const BUSY_CHECK_MS = 10;
+/** Limit of `finishedQueues`, which keeps deleted queues in memory. */
+const FINISHED_QUEUES_MAX = 16;
 
 export class ChannelConsume implements ConsumerOwner, ReplyOwner, Slots {
   /** The prefetch of consumers that start from now on; 0 for no limit. */
@@ -56,6 +58,8 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner, Slots {
   /** Consumers that were cancelled and still hold unsettled deliveries. */
   private readonly lingering = new LazySet<Consumer>();
   private readonly getsByQueueId = new LazyMap<number, GetHolding>();
+  /** Replicated queues in which this channel had a holder, and may have uncommitted settles. */
+  private readonly finishedQueues = new LazySet<Queue>();
   private readonly unsettled = new DeliveryTags<Holding>();
   private readonly held = new RingQueue<HeldDelivery>();
   private deferredCancels: Consumer[] = [];
@@ -122,7 +126,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner, Slots {
     this.shared?.remove(consumer);
     this.giveBackHeld(consumer);
     if (consumer.unsettledCount > 0) this.lingering.add(consumer);
-    else consumer.release('closed');
+    else this.finish(consumer);
   }
 
   // Deliveries.
@@ -416,14 +420,15 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner, Slots {
       holding.checkIn(BUSY_CHECK_MS);
       return;
     }
-    this.endGets(holding, 'revoked'); // as for a consumer, the queue ignores late settles
+    if (this.forgetGets(holding)) holding.release('revoked'); // as for a consumer, the queue ignores late settles
     if (!cancelsOnTimeout) this.failForTimeout(timeoutMs);
   }
 
-  private endGets(holding: GetHolding, cause: ReleaseCause): void {
-    if (this.getsByQueueId.get(holding.queue.id) !== holding) return;
+  /** Returns false if the holding has ended already. */
+  private forgetGets(holding: GetHolding): boolean {
+    if (this.getsByQueueId.get(holding.queue.id) !== holding) return false;
     this.getsByQueueId.delete(holding.queue.id);
-    holding.release(cause);
+    return true;
   }
 
   private failForTimeout(timeoutMs: number): void {
@@ -434,10 +439,21 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner, Slots {
 
   onHoldingEmpty(holding: Holding): void {
     if (holding instanceof GetHolding) {
-      this.endGets(holding, 'closed');
-    } else if (holding instanceof Consumer && this.lingering.delete(holding)) {
-      holding.release();
-    }
+      if (this.forgetGets(holding)) this.finish(holding);
+    } else if (holding instanceof Consumer && this.lingering.delete(holding)) this.finish(holding);
+  }
+
+  /** Releases a holder without messages. Its settles may wait for a later commit, until the channel closes. */
+  private finish(holding: GetHolding | Consumer): void {
+    holding.release('closed');
+    if (holding.queue.definition.replication === null) return;
+    this.finishedQueues.add(holding.queue);
+    if (this.finishedQueues.size > FINISHED_QUEUES_MAX) this.hurrySettles();
+  }
+
+  private hurrySettles(): void {
+    for (const queue of this.finishedQueues.values()) queue.hurry?.();
+    this.finishedQueues.clear();
   }
 
   endReplies(): void {
@@ -478,6 +494,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner, Slots {
     for (const consumer of this.consumersByTag.values()) if (!consumer.isAutoAck) this.releaseConsumer(consumer, cause);
     for (const consumer of this.lingering.values()) this.releaseConsumer(consumer, cause);
     for (const holding of this.getsByQueueId.values()) holding.release(cause);
+    this.hurrySettles();
     this.consumersByTag.clear();
     this.lingering.clear();
     this.getsByQueueId.clear();

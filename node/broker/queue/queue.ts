@@ -329,7 +329,7 @@ export interface Queue {
 
   /** Adds a message. Hot path. @param token the publisher's sequence number, which increases for each sink */
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome;
-  /** Asks for a commit without delay, because a publisher may be waiting. Only QueueClient needs this call. */
+  /** Asks for a commit without delay, for a waiting publisher or a closed channel. Only QueueClient needs this call. */
   hurry?(): void;
   /** Says that a sink with unanswered publishes has closed, which can change its `mayWait`. */
   onSinkClosed?(): void;

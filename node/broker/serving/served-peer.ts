@@ -405,9 +405,11 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
       if (!wasIdle) this.onFlow(queueId, holderId, false);
       return;
     }
+    const isFinished = cause === 'closed' && wasIdle && holder?.held.size === 0;
     holder?.returnKept();
     if (holder !== undefined) this.drop(holder, cause);
-    this.leading(queueId)?.output.hurry(); // a client that has closed its channel expects its acks to be safe
+    // A client that has closed its channel expects its acks to be safe. A finished holder's channel is still open.
+    if (!isFinished) this.leading(queueId)?.output.hurry();
   }
 
   onQuestion(request: number, queueId: number, question: QueueQuestion, flags: number): void {

@@ -54,7 +54,7 @@ export class FrontEnd {
   }
 
   /** Logs in, and sends `requests` on channel 1. Returns a function that sends further frames. */
-  private connect(requests: readonly Method[], onMethod: (method: Method) => void): (bytes: Buffer) => void {
+  connect(requests: readonly Method[], onMethod: (method: Method) => void): (bytes: Buffer) => void {
     const socket = new FakeSocket();
     const unsent: Buffer[] = [];
     const send = (bytes: Buffer): void => {
