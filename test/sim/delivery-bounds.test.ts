@@ -235,7 +235,7 @@ test('a loop of basic.get waits for a commit only a few times', async () => {
     await life.until(() => reader.replies.length === count);
   }
   assert.ok(reader.replies.every(({ type }) => type === 'got'));
-  assert.ok(waitCount < 12, `${waitCount} of ${COUNT} have waited`);
+  assert.ok(waitCount <= 4, `${waitCount} of ${COUNT} have waited`);
 });
 
 test('a loop that consumes one message and cancels waits for a commit only a few times, and then marks exactly', async () => {
@@ -253,7 +253,7 @@ test('a loop that consumes one message and cancels waits for a commit only a few
     await life.until(() => reader.replies.length === 2);
     reader.settleAll();
   }
-  assert.ok(waitCount < 12, `${waitCount} requests of ${COUNT} rounds have waited`);
+  assert.ok(waitCount <= 4, `${waitCount} requests of ${COUNT} rounds have waited`);
   await life.world.live(1200);
   await kill(life);
   assert.deepEqual(await markedOf(life, 50), []);

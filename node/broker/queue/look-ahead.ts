@@ -6,6 +6,7 @@
  *   consumers keep up   open: all messages, so that none has to wait for a commit, and nothing more is written
  *
  * The last two are decided for each lane. A bound moves when half of its lead is used, and travels with the settles.
+ * If a delivery has to wait for it nevertheless, the lead is multiplied.
  *
  * Source: replication rule 36, decision 0009.
  */
@@ -40,6 +41,8 @@ interface LookingQueue extends Queue {
 const PERIOD_MS = 100;
 /** The prefetch that is assumed for a consumer with a higher limit, or with none. */
 const PREFETCH_MAX = 256;
+/** A delivery that waits multiplies the lead by this, up to `PREFETCH_MAX` more. Each step of the growth costs a sync. */
+const GROWTH_FACTOR = 8;
 /**
  * A basic.get counts as a consumer for this long. So does a cancel, because some clients consume and cancel for each
  * message, and the start of a leader, whose consumers are about to return.
@@ -67,6 +70,8 @@ export class LookAhead implements PermitUser {
   private isAwaited = false;
   /** True if that concerns a delivery. New messages must not expire meanwhile. */
   isHoldingBack = false;
+  /** True if the lead has grown since the last `plan`. A bound that is still uncommitted is then too low. */
+  private hasGrown = false;
 
   constructor(queue: LookingQueue, permit: Permit, cluster: ClusterFacts, nowMs: number) {
     this.queue = queue;
@@ -108,9 +113,18 @@ export class LookAhead implements PermitUser {
 
   /** Like `includes`, for the next delivery, which it counts. */
   takes(item: QueuedMessage): boolean {
-    this.isHoldingBack = !this.includes(item);
-    if (!this.isHoldingBack) this.count++;
-    return !this.isHoldingBack;
+    const isIncluded = this.includes(item);
+    if (isIncluded) this.count++;
+    else if (!this.isHoldingBack) this.grow();
+    this.isHoldingBack = !isIncluded;
+    return isIncluded;
+  }
+
+  /** Counts the deliveries that the wait prevents, so that the higher lead ends with its period. */
+  private grow(): void {
+    const added = Math.min((GROWTH_FACTOR - 1) * (this.count + this.formerCount), PREFETCH_MAX);
+    this.count += added;
+    this.hasGrown = added > 0;
   }
 
   /** Counts a message that has expired or was dropped. Otherwise the first message could always be beyond the bound. */
@@ -152,7 +166,9 @@ export class LookAhead implements PermitUser {
     const isOutdated = permit.wanted.isOpen !== isUsed || permit.wanted.isDoubtful !== this.isDoubtful;
     // A period lasts until the bound is committed, so that the lead grows if commits are slow.
     if (!permit.isChanging && nowMs >= this.periodEndMs) this.beginPeriod(nowMs);
-    if (isOutdated || (!permit.isChanging && (isUsed ? this.isOff(lead) : isAwaited))) permit.want(this.boundOf(lead));
+    const mayMove = !permit.isChanging || this.hasGrown;
+    this.hasGrown = false;
+    if (isOutdated || (mayMove && (isUsed ? this.isOff(lead) : isAwaited))) permit.want(this.boundOf(lead));
     this.isAwaited = isAwaited && permit.isChanging;
     if (isAwaited || this.isOpening) permit.hurry();
     const shrinksAtMs = recent > this.prefetch && contents.lanes.count > 0 ? this.periodEndMs : NEVER;
