@@ -43,6 +43,8 @@ export class Permit {
   wanted: Bound;
   /** True while `wanted` is not in the log. */
   isUnsent = false;
+  /** True if a client waits for it. The leader forgets a `hurry` at its next batch, which may precede `append`. */
+  private isHurried = false;
   /** True if the user waits for `isLeading`. */
   private isWaiting = false;
   /** True during a hand-over. */
@@ -160,6 +162,7 @@ export class Permit {
 
   /** Commits the bound without delay, because a client waits for it. */
   hurry(): void {
+    if (this.isUnsent) this.isHurried = true;
     if (this.isChanging) this.leader.hurry();
   }
 
@@ -173,6 +176,8 @@ export class Permit {
     this.isPair = leader.flagsPair(this.wanted);
     this.isUnsent = false;
     this.uncommitted.push({ position: leader.bound(this.wanted, kind), bound: this.wanted });
+    if (this.isHurried) leader.hurry();
+    this.isHurried = false;
   }
 
   onCommitted(watermark: number): void {

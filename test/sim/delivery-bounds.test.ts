@@ -223,6 +223,17 @@ for (const plan of [QUORUM, MIRRORED]) {
   });
 }
 
+for (const request of ['get', 'consume'] as const) {
+  test(`the first ${request} waits for one commit, and for no timer`, async () => {
+    const life = await Backlog.begin(MIRRORED, COUNT);
+    await life.world.live(1200);
+    for (const node of life.nodes) node.diskDelayMs = 5;
+    const reader = life.reader(life.leader)[request]();
+    await life.world.live(15);
+    assert.ok(reader.deliveries.length > 0 || reader.replies[0]?.type === 'got');
+  });
+}
+
 test('a loop of basic.get waits for a commit only a few times', async () => {
   const life = await Backlog.begin(MIRRORED, COUNT);
   for (const node of life.nodes) node.diskDelayMs = 10;
