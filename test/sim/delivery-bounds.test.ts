@@ -223,6 +223,17 @@ for (const plan of [QUORUM, MIRRORED]) {
   });
 }
 
+for (const request of ['get', 'consume'] as const) {
+  test(`the first ${request} waits for one commit, and for no timer`, async () => {
+    const life = await Backlog.begin(MIRRORED, COUNT);
+    await life.world.live(1200);
+    for (const node of life.nodes) node.diskDelayMs = 5;
+    const reader = life.reader(life.leader)[request]();
+    await life.world.live(15);
+    assert.ok(reader.deliveries.length > 0 || reader.replies[0]?.type === 'got');
+  });
+}
+
 test('a loop of basic.get waits for a commit only a few times', async () => {
   const life = await Backlog.begin(MIRRORED, COUNT);
   for (const node of life.nodes) node.diskDelayMs = 10;
@@ -235,7 +246,7 @@ test('a loop of basic.get waits for a commit only a few times', async () => {
     await life.until(() => reader.replies.length === count);
   }
   assert.ok(reader.replies.every(({ type }) => type === 'got'));
-  assert.ok(waitCount < 12, `${waitCount} of ${COUNT} have waited`);
+  assert.ok(waitCount <= 4, `${waitCount} of ${COUNT} have waited`);
 });
 
 test('a loop that consumes one message and cancels waits for a commit only a few times, and then marks exactly', async () => {
@@ -253,7 +264,7 @@ test('a loop that consumes one message and cancels waits for a commit only a few
     await life.until(() => reader.replies.length === 2);
     reader.settleAll();
   }
-  assert.ok(waitCount < 12, `${waitCount} requests of ${COUNT} rounds have waited`);
+  assert.ok(waitCount <= 4, `${waitCount} requests of ${COUNT} rounds have waited`);
   await life.world.live(1200);
   await kill(life);
   assert.deepEqual(await markedOf(life, 50), []);
