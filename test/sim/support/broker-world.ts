@@ -172,7 +172,7 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
 
   onQueueLed(part: BrokerPart, queueId: number, epoch: number): void {
     this.tally('queue led');
-    this.handOuts.onLed(queueId, epoch);
+    this.handOuts.onLed(part, queueId, epoch);
     const plan = this.plans.find(({ name }) => this.definitionOf(name)?.id === queueId);
     if (plan !== undefined) {
       const { ledAtMs } = this.ledger;

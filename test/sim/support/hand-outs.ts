@@ -8,6 +8,7 @@
 import assert from 'node:assert/strict';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { MessageObserver } from '../../../node/broker/meters/message-observer.ts';
+import type { BrokerPart } from './broker-part.ts';
 import type { BrokerWorld } from './broker-world.ts';
 
 /** Half of the node time-out, and the time in which a witness applies the election. Only after a closed link or a move. */
@@ -35,7 +36,7 @@ export class HandOuts implements MessageObserver {
     if (this.world.nodes.length === 2) this.mayMark.add(queueId);
   }
 
-  onLed(queueId: number, epoch: number): void {
+  onLed(part: BrokerPart, queueId: number, epoch: number): void {
     const leaders = this.leaders.get(queueId) ?? [];
     const { nowMs, ledger } = this.world;
     const boundAtMs = Math.max(leaders[0]?.atMs ?? nowMs, this.enabledAtMs) + FIRST_BOUND_MS;
@@ -43,6 +44,10 @@ export class HandOuts implements MessageObserver {
     const isEarly = this.enabledAtMs > nowMs - FIRST_BOUND_MS || (ledger.faultsAtMs[0] ?? Infinity) < boundAtMs;
     // A converted queue cannot recognise the publishes that are repeated to its first leader.
     if (epoch > 1 && (isEarly || leaders.length === 0)) this.mayMark.add(queueId);
+    // A leader of a pair cannot check its bound if the other replica has left the in-sync set (rule 63).
+    const { view } = part.metadata.member.metadata;
+    const inSync = [...view.rows('queues')].find(({ id }) => id === queueId)?.replication?.inSync;
+    if (epoch > 1 && this.world.nodes.length === 2 && inSync?.length === 1) this.mayMark.add(queueId);
     this.leaders.set(queueId, [...leaders, { epoch, atMs: nowMs }]);
   }
 
