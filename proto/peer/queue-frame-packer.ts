@@ -7,6 +7,7 @@ import { entryBytes, hasParts, RECORD_HEADER_BYTES, writeEntry } from '../entry/
 import type { Message } from '../entry/message.ts';
 import type { QueuedMessage } from '../entry/queued-message.ts';
 import { type BodyFrames, type FrameSink, PART_BYTES_MAX, QUEUE_FRAME_VERSION } from './queue-frames.ts';
+import { SplitFrame } from './split-frame.ts';
 
 /** A frame is passed on when it has at least this size. */
 const FRAME_BYTES_AIM = 64 * 1024;
@@ -28,20 +29,21 @@ class BodyParts implements BodyFrames {
     this.type = type;
     this.bytes = message.bodyBytes;
     this.ranges = message.bodyParts();
+    message.retain(); // the frames refer to the body until the link has sent them
   }
 
   /** Returns the next frame, or null after the last one. */
-  next(): Buffer | null {
+  next(): SplitFrame | null {
     for (; this.range < this.ranges.length; this.range++, this.at = 0) {
       const bytes = this.ranges[this.range]!;
       if (this.at === bytes.length) continue;
       const end = Math.min(bytes.length, this.at + PART_BYTES_MAX);
-      const frame = Buffer.allocUnsafe(7 + end - this.at);
-      frame[0] = this.kind;
-      frame[1] = QUEUE_FRAME_VERSION;
-      frame[2] = this.type;
-      frame.writeUInt32BE(end - this.at, 3);
-      bytes.copy(frame, 7, this.at, end);
+      const head = Buffer.allocUnsafe(7);
+      head[0] = this.kind;
+      head[1] = QUEUE_FRAME_VERSION;
+      head[2] = this.type;
+      head.writeUInt32BE(end - this.at, 3);
+      const frame = new SplitFrame(head, bytes.subarray(this.at, end));
       this.at = end;
       return frame;
     }

@@ -27,6 +27,7 @@
  */
 import type { Message } from '../entry/message.ts';
 import type { QueuedMessage } from '../entry/queued-message.ts';
+import type { SplitFrame } from './split-frame.ts';
 
 export const QUEUE_FRAME_VERSION = 1;
 
@@ -248,5 +249,5 @@ export interface BodyFrames {
   /** Size of the complete body. */
   readonly bytes: number;
   /** Returns the next frame, or null after the last one. */
-  next(): Buffer | null;
+  next(): SplitFrame | null;
 }

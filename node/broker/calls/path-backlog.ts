@@ -5,13 +5,14 @@
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { QueueAnswerWriter, QueueRequestWriter } from '../../../proto/peer/queue-frame-writer.ts';
 import type { BodyFrames, FrameSink } from '../../../proto/peer/queue-frames.ts';
+import type { OutgoingFrame } from '../../../proto/peer/split-frame.ts';
 
 export class PathBacklog implements FrameSink {
   readonly requests: QueueRequestWriter;
   readonly answers: QueueAnswerWriter;
   /** Number of frames and bodies that were ever added. */
   addedCount = 0;
-  private readonly waiting = new RingQueue<Buffer | BodyFrames>();
+  private readonly waiting = new RingQueue<OutgoingFrame | BodyFrames>();
   private waitingBytes = 0;
 
   /** @param mayShare returns whether a message for several queues may be sent once */
@@ -46,7 +47,7 @@ export class PathBacklog implements FrameSink {
     this.waitingBytes = 0;
   }
 
-  onFrame(frame: Buffer): void {
+  onFrame(frame: OutgoingFrame): void {
     this.add(frame, frame.length);
   }
 
@@ -55,9 +56,9 @@ export class PathBacklog implements FrameSink {
   }
 
   /** Removes and returns the next finished frame. */
-  take(): Buffer | null {
+  take(): OutgoingFrame | null {
     for (let next = this.waiting.peek(); next !== null; next = this.waiting.peek()) {
-      const frame = Buffer.isBuffer(next) ? next : next.next();
+      const frame = 'next' in next ? next.next() : next;
       if (frame === null || frame === next) this.waiting.shift();
       if (frame === null) continue;
       this.waitingBytes = Math.max(0, this.waitingBytes - frame.length); // the parts of a body have headers
@@ -67,7 +68,7 @@ export class PathBacklog implements FrameSink {
     return null;
   }
 
-  private add(item: Buffer | BodyFrames, bytes: number): void {
+  private add(item: OutgoingFrame | BodyFrames, bytes: number): void {
     this.waiting.push(item);
     this.waitingBytes += bytes;
     this.addedCount++;

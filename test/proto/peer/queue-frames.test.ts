@@ -26,6 +26,7 @@ import {
   type SubscribeFields,
 } from '../../../proto/peer/queue-frames.ts';
 import type { RefusedCall } from '../../../proto/peer/refused-call.ts';
+import { joinFrame } from '../../../proto/peer/split-frame.ts';
 import { message } from '../../broker/support/messages.ts';
 
 const KIND = 77;
@@ -39,7 +40,7 @@ class Frames implements FrameSink {
   }
 
   onBody(body: BodyFrames): void {
-    for (let part = body.next(); part !== null; part = body.next()) this.all.push(part);
+    for (let part = body.next(); part !== null; part = body.next()) this.all.push(joinFrame(part));
   }
 }
 
