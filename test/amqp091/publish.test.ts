@@ -2,11 +2,14 @@
  * Publishing on a channel: intact messages, cached routes, batched confirms, transactions and back-pressure.
  */
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import { COMMITTED_PER_TURN_MAX } from '../../node/amqp091/publishing/channel-publish.ts';
 import { PublishResult } from '../../node/broker/front-end/session.ts';
 import { methodFrame } from '../../proto/amqp091/frame-writer.ts';
 import type { Method } from '../../proto/amqp091/methods.generated.ts';
+import { encodeProperties } from '../../proto/amqp091/properties.ts';
+import type { Message } from '../../proto/entry/message.ts';
 import { bodyFrame, headerFrame, openClient, publishFrames, TestClient } from './support/client.ts';
 
 const { pending, rejected, unroutable } = PublishResult;
@@ -32,6 +35,37 @@ test('a publish gives the same message for any split of its bytes', async () => 
     assert.equal(message.isFramed, true);
   }
 });
+
+for (const readBytes of [2047, 40_001, 131_080, 262_144]) {
+  test(`messages of mixed sizes stay intact if reads of ${readBytes} bytes share one buffer`, async () => {
+    const client = await (await openClient({ maxMessageBytes: 2_000_000 })).openChannel(2);
+    const sizes = [262_144, 262_144, 200_000, 5, 140_000, 262_145, 600_000, 1_100_000, 0, 50_000, 262_144, 131_073, 9];
+    const bodies = sizes.map((size) => randomBytes(size).toString('latin1'));
+    const frames = bodies.flatMap((body, index) => {
+      const channel = index % 3 === 2 ? 2 : 1;
+      const publish = publishFrames(channel, '', { routingKey: `key ${index}` });
+      const method = publish.subarray(0, -headerFrame(channel, 0).length);
+      const pieces = body.match(/.{1,131064}/gs) ?? [];
+      const header = headerFrame(channel, body.length, { messageId: String(index) });
+      return [method, header, ...pieces.map((piece) => bodyFrame(channel, piece))];
+    });
+    const input = Buffer.concat(frames);
+    const borrowed: boolean[] = [];
+    for (let at = 0; at < input.length; at += readBytes) {
+      borrowed.push(client.socket.lend(input.subarray(at, at + readBytes)));
+      if (client.socket.isPaused) await client.settle();
+    }
+    assert.deepEqual(await client.names(), []);
+    const messages = client.session.publishers.flatMap(({ published }) => published.map(({ message }) => message));
+    const indexOf = (message: Message): number => bodies.indexOf(message.body().toString('latin1'));
+    assert.deepEqual(
+      messages.map((message) => [indexOf(message), message.properties()]).sort(([a], [b]) => Number(a) - Number(b)),
+      sizes.map((_, index) => [index, encodeProperties({ messageId: String(index) })]),
+    );
+    // The first body is known after one read. No further read needs a buffer until the large bodies end.
+    assert.equal(borrowed.lastIndexOf(false, 700_000 / readBytes), 0);
+  });
+}
 
 test('bodies in several frames are joined, in parts of at most 256 KiB', async () => {
   const client = await openClient();

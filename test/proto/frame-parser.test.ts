@@ -233,7 +233,7 @@ function lendAll(parser: FrameParser, stream: Buffer, sizes: readonly number[]):
     shared.fill(0);
     stream.copy(shared, 0, at, at + bytes);
     const chunk = shared.subarray(0, bytes);
-    if (parser.bodyChannel === 258 && parser.isBodyOnly(chunk)) {
+    if (parser.bodyChannel === 258 && parser.bodyBytesOf(chunk) === bytes) {
       parser.pushLent(chunk);
       lent++;
     } else parser.push(Buffer.from(chunk));

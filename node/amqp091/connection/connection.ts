@@ -41,6 +41,8 @@ const BUFFERED_FRAME_BYTES_MAX = 16 * 1024 * 1024;
 const BODY_FRAME_BYTES_MAX = 2 ** 30 - 1;
 /** The weight of a lent byte in the input limit of a turn. It is low because lent bytes are only copied. */
 const LENT_WEIGHT = 1 / 4;
+/** Enough for the method and the header of most publishes, and the beginning of the first body frame. */
+const BETWEEN_BODIES_BYTES = 2048;
 
 export class Connection implements ChannelHost, SocketListener, ClientConnection, PendingHandshake, Newcomer {
   readonly context: AmqpContext;
@@ -69,6 +71,8 @@ export class Connection implements ChannelHost, SocketListener, ClientConnection
   private heartbeats: TimerHandle | null = null;
   private openSession: Session | null = null;
   private isReleased = false;
+  /** True if the last chunk had a part of a large body. The next one probably has one too. */
+  private hasBorrowed = false;
 
   constructor(socket: ClientSocket, context: AmqpContext) {
     const { broker, settings, buffers } = context;
@@ -163,19 +167,42 @@ export class Connection implements ChannelHost, SocketListener, ClientConnection
     this.parse(chunk);
   }
 
-  /** Takes a lent chunk if it has only body frames that are copied at once. Large bodies thus need no new buffers. */
+  /**
+   * Takes a lent chunk while large bodies arrive, so that they need no buffers for their reads. Only body frames that are
+   * copied at once are parsed in place. Between them, the parser gets a short copy, which usually reaches the next body.
+   */
   borrow(chunk: Buffer): boolean {
+    if (!this.hasBorrowed && !this.isCopyingBody) return false;
     const { parser } = this;
-    if (this.state !== 'running' || !this.channelSet.isCopying(parser.bodyChannel) || !parser.isBodyOnly(chunk))
-      return false;
+    let lentBytes = 0;
+    let isAfterCopy = false;
+    for (let at = 0; at < chunk.length; ) {
+      const rest = chunk.subarray(at);
+      const bodyBytes = this.isCopyingBody ? parser.bodyBytesOf(rest) : 0;
+      const piece = rest.subarray(0, bodyBytes || (isAfterCopy ? rest.length : BETWEEN_BODIES_BYTES));
+      at += piece.length;
+      lentBytes += bodyBytes;
+      isAfterCopy = bodyBytes === 0;
+      if (isAfterCopy) this.onData(Buffer.from(piece));
+      else this.parseLent(piece);
+    }
+    this.hasBorrowed = lentBytes > 0;
+    // They count afterwards, because a stopped parser would have to copy them.
+    if (this.hasBorrowed) this.gate.count(Math.ceil(lentBytes * LENT_WEIGHT));
+    this.counters.receivedBytes += lentBytes;
+    return true;
+  }
+
+  private get isCopyingBody(): boolean {
+    return this.state === 'running' && this.channelSet.isCopying(this.parser.bodyChannel);
+  }
+
+  private parseLent(bodyFrames: Buffer): void {
     try {
-      parser.pushLent(chunk);
+      this.parser.pushLent(bodyFrames);
     } catch (error) {
       this.onInputError(error);
     }
-    this.gate.count(Math.ceil(chunk.length * LENT_WEIGHT));
-    this.counters.receivedBytes += chunk.length;
-    return true;
   }
 
   /** @param chunk null to continue with the kept input */

@@ -25,6 +25,8 @@ export const BODY_PART_BYTES_MAX = PART_BUFFER_BYTES;
 /** Bodies of at least this size use parts from the pool. */
 export const LENT_BODY_BYTES_MIN = 1024 * 1024;
 const PART_BYTES_MIN = 4 * 1024;
+/** A part has room for at most this many times the bytes that have arrived. */
+const GROWTH_FACTOR = 4;
 /** In a large body, frames of at least this size are kept without a copy. */
 const KEPT_BYTES_MIN = 32 * 1024;
 /** Offset of the property flags, after class, weight and body size. */
@@ -70,7 +72,12 @@ export class ContentAssembler {
 
   /** True if no reference to the buffers of body frames is kept. */
   get isCopying(): boolean {
-    return this.state === 'body' && this.bodyBytes >= LENT_BODY_BYTES_MIN;
+    return this.state === 'body' && !this.mayKeep;
+  }
+
+  /** A smaller body is copied into one piece, and a larger one into parts of the pool. */
+  private get mayKeep(): boolean {
+    return this.bodyBytes > BODY_PART_BYTES_MAX && this.bodyBytes < LENT_BODY_BYTES_MIN;
   }
 
   /** True if the body is collected: it is neither above the limit nor longer than announced. */
@@ -141,7 +148,7 @@ export class ContentAssembler {
   }
 
   private gather(bytes: Buffer, start: number, end: number): void {
-    if (this.bodyBytes < LENT_BODY_BYTES_MIN && this.isKept(bytes, start, end)) {
+    if (this.mayKeep && this.isKept(bytes, start, end)) {
       this.keep(bytes, start, end);
       return;
     }
@@ -183,13 +190,11 @@ export class ContentAssembler {
     this.partBytes = partBytes;
   }
 
-  /** Appends bytes to the current part. It grows by doubling, so that memory is used only for bytes that arrive. */
+  /** Appends bytes to the current part. It grows in steps, so that memory is used only when bytes arrive. */
   private fill(bytes: Buffer, start: number, end: number): void {
     const needed = this.filledBytes + end - start;
     if (needed > this.part.length) {
-      const larger = Buffer.allocUnsafeSlow(
-        Math.min(this.partBytes, Math.max(needed, this.part.length * 2, PART_BYTES_MIN)),
-      );
+      const larger = Buffer.allocUnsafeSlow(Math.min(this.partBytes, Math.max(needed * GROWTH_FACTOR, PART_BYTES_MIN)));
       this.part.copy(larger, 0, 0, this.filledBytes);
       this.part = larger;
     }

@@ -112,6 +112,15 @@ export class FakeSocket implements ClientSocket {
     this.listener?.onData(Buffer.from(bytes));
   }
 
+  /** Offers the bytes as a real socket does, in memory that is overwritten afterwards. Returns true if they were taken. */
+  lend(bytes: Buffer): boolean {
+    const chunk = Buffer.from(bytes);
+    const isBorrowed = this.listener?.borrow(chunk) === true;
+    if (isBorrowed) chunk.fill(0);
+    else this.receive(bytes);
+    return isBorrowed;
+  }
+
   pause(): void {
     this.isPaused = true;
   }
