@@ -9,6 +9,7 @@
  * Each generation overwrites the file from its beginning, and the file grows in steps of zeros. So most syncs change no
  * metadata of the file system, which would double their time.
  */
+
 import { randomBytes } from 'node:crypto';
 import { constants, write } from 'node:fs';
 import { type FileHandle, open, truncate } from 'node:fs/promises';
@@ -16,6 +17,7 @@ import { ByteWriter } from '../../proto/base/byte-writer.ts';
 import { copyBytes } from '../../proto/base/copy-bytes.ts';
 import { crc32 } from '../../proto/base/crc32.ts';
 import { writeU32BE } from '../../proto/base/integers.ts';
+import { poison } from '../../proto/base/poison.ts';
 import { crc32OfSealed, shortCrc32, VALUE_HEADER_BYTES } from './checksum.ts';
 import { CHANGE_HEAD_BYTES, changeEnd, compareKey, JournalIndex, keyEnd } from './journal-index.ts';
 import type { WriteBatch, WriteDone } from './key-value.ts';
@@ -189,6 +191,7 @@ export class Journal {
   /** Begins the next generation. @param keepsViews uses new memory, so that the results of `changesIn` stay valid */
   clear(keepsViews: boolean): void {
     if (keepsViews) this.frames = new ByteWriter(0);
+    poison(this.frames.bytes, this.frames.at);
     this.frames.at = 0;
     this.syncedBytes = 0;
     this.index.clear();

@@ -2,6 +2,7 @@
  * The memory of large reads. A replay that allocated it for each read would spend much of its time on page faults and
  * garbage collections. Returning a buffer is optional; the garbage collector frees the others.
  */
+import { poison } from '../../proto/base/poison.ts';
 
 /** Smaller reads are not pooled, and the sizes of buffers are multiples of this one. */
 const STEP_BYTES = 256 * 1024;
@@ -27,7 +28,9 @@ export class ReadBuffers {
 
   /** Takes back the whole buffer of which `part` is a view. Ignores memory that `take` has not returned. */
   give({ buffer }: Buffer): void {
-    if (this.taken.delete(buffer) && this.free.push(buffer) > FREE_BUFFERS_MAX) this.free.shift();
+    if (!this.taken.delete(buffer)) return;
+    poison(new Uint8Array(buffer));
+    if (this.free.push(buffer) > FREE_BUFFERS_MAX) this.free.shift();
   }
 
   /** Frees the returned buffers, unless one was taken since the last call. */

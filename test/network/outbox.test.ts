@@ -18,6 +18,7 @@ import {
   Outbox,
 } from '../../node/network/output/outbox.ts';
 import { CacheBudget } from '../../proto/base/cache-budget.ts';
+import { POISON_BYTE } from '../../proto/base/poison.ts';
 import { FakeSocket, FakeTimers, FakeTurns } from '../amqp091/support/fakes.ts';
 
 function outboxWith() {
@@ -64,6 +65,13 @@ test('a buffer is used again only after its bytes were written', () => {
   assert.notEqual(pool.take(1), buffer);
   socket.drain();
   assert.equal(pool.take(1), buffer);
+});
+
+test('under the test runner, a returned buffer is poisoned, so that a late reader cannot see its old bytes', () => {
+  const pool = new BufferPool(new FakeTimers());
+  const part = pool.take(PART_BUFFER_BYTES).fill(1);
+  pool.give(part);
+  assert.ok(part.equals(Buffer.alloc(PART_BUFFER_BYTES, POISON_BYTE)));
 });
 
 test('a borrowed buffer returns to the pool only after the output of its turn is written', () => {

@@ -7,9 +7,11 @@
  * By default, Node.js allocates 64 KiB for each read, and every 64 MiB of such buffers trigger a garbage collection.
  * Most reads are small, so copying them from a shared buffer is cheaper. Large bodies are copied in any case.
  */
+
 import type { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
 import { type ReadTarget, readInto } from '../../../cluster/transport/peer/socket/read-into.ts';
+import { poison } from '../../../proto/base/poison.ts';
 
 export interface ReadTaker {
   onData(chunk: Buffer): void;
@@ -41,6 +43,7 @@ class Reading implements ReadTarget {
   onRead(bytes: number, read: Buffer): boolean {
     const chunk = read.subarray(0, bytes);
     if (this.taker.borrow(chunk)) {
+      poison(chunk);
       this.next = shared;
       return true;
     }

@@ -6,7 +6,9 @@
  * body parts are needed in bursts, so unused ones are freed after a delay. The others are freed when the node empties its
  * caches.
  */
+
 import type { Cache } from '../../../proto/base/cache-budget.ts';
+import { poison } from '../../../proto/base/poison.ts';
 import { TAIL_PART_BYTES } from '../../../proto/entry/message.ts';
 import type { TimerHandle, Timers } from '../../base/timers.ts';
 
@@ -55,6 +57,7 @@ export class BufferPool implements Cache {
 
   /** Returns `buffer` to the pool. The caller must not use it again. */
   give(buffer: Buffer): void {
+    poison(buffer);
     if (buffer.length === SMALL_BUFFER_BYTES) {
       if (this.small.length < SMALL_BUFFERS_KEPT) this.small.push(buffer);
     } else if (buffer.length === MEDIUM_BUFFER_BYTES) {

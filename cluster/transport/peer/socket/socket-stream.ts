@@ -8,7 +8,9 @@
  *
  * Source: docs/decisions/0044-bulk-data-on-a-socket.md.
  */
+
 import type { Socket } from 'node:net';
+import { poison } from '../../../../proto/base/poison.ts';
 import { PIECE_BYTES } from '../guarded-listener.ts';
 import { UNPROVED_BYTES_MAX } from '../link-codec.ts';
 import { PeerStream, WINDOW_BYTES } from '../stream.ts';
@@ -135,6 +137,7 @@ export class SocketStream extends PeerStream implements ReadTarget, SlabSink {
   }
 
   private readonly onWritten = (): void => {
+    poison(this.output, this.unsentBytes);
     this.isWriting = false;
     this.unsentBytes = 0;
     this.onRoom();
