@@ -6,8 +6,10 @@ import { ByteWriter } from '../../proto/base/byte-writer.ts';
 import { type Operation, PUBLISH_HEAD_BYTES, writeOperation } from '../../proto/entry/operation.ts';
 import type { Replica } from './replica.ts';
 
-/** A batch is closed when it exceeds this size, or at the end of the turn. One part of a large body exceeds it. */
+/** A batch is closed when it exceeds this size, or at the end of the turn. */
 const BATCH_BYTES_MAX = 255 * 1024;
+/** A larger entry, such as a part of a body or a chunk of a stream, has a batch of its own. */
+const SHARING_BYTES_MAX = 128 * 1024;
 
 export class BatchBuilder {
   private readonly replica: Replica;
@@ -24,8 +26,8 @@ export class BatchBuilder {
 
   /** Returns the place of the next publish's entry in the batch, so that the entry is encoded only once. */
   entryRoom(bytes: number): Buffer {
-    if (bytes > BATCH_BYTES_MAX) {
-      // A part gets a batch of its own size. With other operations, the link would have to split and join its frame.
+    if (bytes > SHARING_BYTES_MAX) {
+      // With other operations, the link would have to split and join its frame.
       this.close();
       this.batch = new ByteWriter(PUBLISH_HEAD_BYTES + bytes);
     }
@@ -42,7 +44,7 @@ export class BatchBuilder {
     if (batch.at === 0) this.batchFirst = operation.position;
     writeOperation(batch, operation, operation.entry === this.room);
     this.room = null;
-    return batch.at > BATCH_BYTES_MAX;
+    return batch.at > BATCH_BYTES_MAX || operation.entry.length > SHARING_BYTES_MAX;
   }
 
   /** Moves the current batch, if there is one, to the tail. */
@@ -51,7 +53,7 @@ export class BatchBuilder {
     if (batch === null) return;
     this.batch = null;
     const count = replica.last - this.batchFirst + 1;
-    if (count > 1 || batch.at <= BATCH_BYTES_MAX) this.batchBytes = batch.at + 128;
+    if (count > 1 || batch.at <= SHARING_BYTES_MAX) this.batchBytes = batch.at + 128;
     replica.addToTail(this.epoch, this.batchFirst, count, replica.tail.own(batch.finish(), replica.areAllInSync));
   }
 

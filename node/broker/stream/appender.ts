@@ -4,7 +4,9 @@
  * Publishers without a name share a batch. A batch is sent at the end of the turn. While several are unanswered it keeps
  * growing, so a busy stream gets large chunks. Publishers are paused when too many bytes are unanswered.
  */
+
 import type { NestedType } from '../../../proto/amqp10/from-properties.ts';
+import { poison } from '../../../proto/base/poison.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { BatchBuilder } from '../../../proto/stream/batch.ts';
@@ -14,7 +16,11 @@ import { codec } from './chunk-messages.ts';
 import { carrierOf, type Upstream } from './questions.ts';
 import { APPEND_ENTRIES_MAX, type Append } from './stream.ts';
 
-const BATCH_BYTES = 256 * 1024;
+/**
+ * Maximum size of the entries of a batch, unless one of them is larger or they must stay together. With all headers, the
+ * batch fits into one message of a link. A larger one would be split, and each receiver would copy it together.
+ */
+export const BATCH_BYTES = 255 * 1024;
 /** An append of this many entries with filter values gets its own chunk, because a filter selects whole chunks. */
 const FILTERED_ENTRIES_MIN = 32;
 /** With this many unanswered batches, only full ones are sent. */
@@ -46,6 +52,24 @@ interface OpenBatch extends Waiting {
 }
 
 const NOBODY: SentBatch = { sinks: [], tokens: [], bytes: 0 };
+
+/** An append whose entries are in several batches. Its sink learns of the first failure, or that all are accepted. */
+class SplitAppend implements PublishSink {
+  unansweredCount = 1;
+  private readonly sink: PublishSink;
+
+  constructor(sink: PublishSink) {
+    this.sink = sink;
+  }
+
+  onPublished(queue: Queue, token: number, outcome: PublishOutcome): void {
+    if (this.unansweredCount === 0) return;
+    this.unansweredCount = outcome === PublishOutcome.accepted ? this.unansweredCount - 1 : 0;
+    if (this.unansweredCount === 0) this.sink.onPublished(queue, token, outcome);
+  }
+
+  onFlow(): void {} // the appender pauses the sink itself
+}
 
 export class Appender implements PublishSink, Flushable {
   readonly turnStage = TurnStage.queues;
@@ -83,7 +107,7 @@ export class Appender implements PublishSink, Flushable {
   /** Hot path. */
   publish(message: Message, sink: PublishSink, token: number): void {
     // The log recognises a repetition by the publisher and the sequence of its operation.
-    if (message.isIdempotent) this.close('');
+    if (message.isIdempotent || endsBefore(this.open.get('')?.builder.bytes ?? 0, message.memoryBytes)) this.close('');
     const batch = this.batchFor('', 1);
     const { data } = batch.builder;
     const at = data.reserve(4);
@@ -91,6 +115,7 @@ export class Appender implements PublishSink, Flushable {
     data.bytes.writeUInt32BE(data.at - at - 4, at);
     batch.builder.added(1, codec.filterValueOf(message));
     this.added(batch, data.at - at, sink, token);
+    this.pauseIfFull(sink);
     if (message.isIdempotent || batch.builder.bytes >= BATCH_BYTES) this.close('', message);
   }
 
@@ -101,15 +126,27 @@ export class Appender implements PublishSink, Flushable {
     const isSeparate =
       isSubEntry || placement !== undefined || (filterValues !== null && filterValues.length >= FILTERED_ENTRIES_MIN);
     if (isSeparate) this.close(name);
-    const batch = this.batchFor(name, places.length / 3);
-    const { builder } = batch;
-    const before = builder.bytes;
-    if (placement !== undefined) builder.place(placement);
+    let batch = this.batchFor(name, places.length / 3);
+    let before = batch.builder.bytes;
+    let split: SplitAppend | null = null;
+    if (placement !== undefined) batch.builder.place(placement);
     for (let i = 0; i < places.length; i += 3) {
-      builder.copy(bytes, places[i]!, places[i + 1]!, places[i + 2]!, filterValues?.[i / 3] ?? null);
+      const filledBytes = batch.builder.bytes;
+      if (!isSeparate && endsBefore(filledBytes, places[i + 2]! - places[i + 1]!)) {
+        if (i > 0) {
+          split ??= new SplitAppend(sink);
+          split.unansweredCount++;
+          this.added(batch, filledBytes - before, split, token);
+        }
+        this.close(name);
+        batch = this.batchFor(name, 0);
+        before = 0;
+      }
+      batch.builder.copy(bytes, places[i]!, places[i + 1]!, places[i + 2]!, filterValues?.[i / 3] ?? null);
     }
-    this.added(batch, builder.bytes - before, sink, token);
-    if (isSeparate || builder.bytes >= BATCH_BYTES) this.close(name);
+    this.added(batch, batch.builder.bytes - before, split ?? sink, token);
+    this.pauseIfFull(sink);
+    if (isSeparate || batch.builder.bytes >= BATCH_BYTES) this.close(name);
   }
 
   storeOffset(name: string, offset: bigint | null): void {
@@ -147,6 +184,9 @@ export class Appender implements PublishSink, Flushable {
     batch.sinks.push(sink);
     batch.tokens.push(token);
     this.bytes += bytes;
+  }
+
+  private pauseIfFull(sink: PublishSink): void {
     if (!this.isFull(1) || this.paused.has(sink)) return;
     this.paused.add(sink);
     sink.onFlow(this.owner, false);
@@ -232,8 +272,10 @@ export class Appender implements PublishSink, Flushable {
     if (token === this.offsetsToken) this.offsetsToken = 0;
     const { sinks, tokens, lent } = batch;
     const isBusy = this.sent.size > 0 && outcome === PublishOutcome.accepted;
-    if (isBusy && lent !== undefined && lent.epoch === this.owner.definition.epoch) this.spare.push(lent.memory);
-    else this.spare.length = 0;
+    if (isBusy && lent !== undefined && lent.epoch === this.owner.definition.epoch) {
+      poison(lent.memory);
+      this.spare.push(lent.memory);
+    } else this.spare.length = 0;
     for (let i = 0; i < sinks.length; i++) sinks[i]!.onPublished(this.owner, tokens[i]!, outcome);
     if (this.open.size > 0 || this.offsets.size > 0) this.turn.markDirty(this);
     this.resume();
@@ -261,4 +303,9 @@ export class Appender implements PublishSink, Flushable {
     this.answerEarly();
     for (const token of [...this.sent.keys()]) this.answer(token, PublishOutcome.gone);
   }
+}
+
+/** Returns whether an entry must begin the next batch. One above the limit is split by the link in any case. */
+function endsBefore(filledBytes: number, entryBytes: number): boolean {
+  return filledBytes + entryBytes > BATCH_BYTES && entryBytes <= BATCH_BYTES;
 }

@@ -2,9 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PublishOutcome } from '../../../node/broker/queue/queue.ts';
-import { Appender, type AppenderOwner } from '../../../node/broker/stream/appender.ts';
+import { Appender, type AppenderOwner, BATCH_BYTES } from '../../../node/broker/stream/appender.ts';
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
+import { readChunk } from '../../../proto/stream/chunk.ts';
+import { appendOf, type Item, Scene } from './scene.ts';
 
 test('no batch follows a failed one before its publisher knows, because later ids would hide the gap', () => {
   const turns: (() => void)[] = [];
@@ -60,3 +62,71 @@ for (const [what, isLed, epoch, isReused] of [
     );
   });
 }
+
+/** Entries of 1,000 bytes, of which 261 fill a batch. */
+function itemsOf(count: number, firstId = 0): Item[] {
+  return Array.from({ length: count }, (_, i) => [String(firstId + i).padEnd(996), firstId + i]);
+}
+
+function pendingAppender() {
+  const batches: Buffer[] = [];
+  const publish = (message: Message): PublishOutcome => {
+    batches.push(message.body());
+    return PublishOutcome.pending;
+  };
+  const owner = { filterBytes: 16, upstream: { publish } } as unknown as AppenderOwner;
+  const appender = new Appender(owner, new TurnQueue(() => {}));
+  const answers: (readonly [token: number, outcome: PublishOutcome])[] = [];
+  const sink = {
+    onPublished: (_: unknown, token: number, outcome: PublishOutcome) => answers.push([token, outcome]),
+    onFlow() {},
+  };
+  return { batches, owner, appender, answers, sink };
+}
+
+test('a batch is filled up to its limit and beyond it only by a message that is larger', () => {
+  const { batches, appender, sink } = pendingAppender();
+  const large: Item = ['x'.repeat(BATCH_BYTES)];
+  for (const items of [itemsOf(200), itemsOf(400), [...itemsOf(1), large, ...itemsOf(2)]]) {
+    appender.append({ ...appendOf('', items), filterValues: null }, sink, 0);
+  }
+  appender.sendAll();
+  assert.deepEqual(
+    batches.map((batch) => readChunk(batch.subarray(1)).records),
+    [261, 261, 80, 2],
+  );
+});
+
+test('an append in several batches is answered once: at its first failure, or when all batches are accepted', () => {
+  const { accepted, unavailable } = PublishOutcome;
+  for (const [outcomes, answeredAfter, expected] of [
+    [[accepted, accepted, accepted], 3, accepted],
+    [[unavailable, accepted, accepted], 1, unavailable],
+    [[accepted, unavailable, unavailable], 2, unavailable],
+    [[accepted, accepted, unavailable], 3, unavailable],
+  ] as const) {
+    const { owner, appender, answers, sink } = pendingAppender();
+    appender.append({ ...appendOf('p', itemsOf(600)), filterValues: null }, sink, 7);
+    appender.sendAll();
+    for (const [index, outcome] of outcomes.entries()) {
+      appender.onPublished(owner, index + 1, outcome);
+      assert.deepEqual(answers, index + 1 < answeredAfter ? [] : [[7, expected]]);
+    }
+  }
+});
+
+test('an append in several batches is stored in order, and its repetition is dropped', async () => {
+  for (const side of ['a', 'b'] as const) {
+    const scene = new Scene();
+    const stream = scene.on(scene.two[side]);
+    for (const items of [itemsOf(600), itemsOf(600, 100)]) {
+      stream.append({ ...appendOf('p', items), filterValues: null }, scene, 0);
+      await scene.settle();
+    }
+    assert.deepEqual(scene.outcomes, [PublishOutcome.accepted, PublishOutcome.accepted]);
+    assert.deepEqual(
+      await scene.all(),
+      itemsOf(700).map(([text], offset) => `${offset}:${text}`),
+    );
+  }
+});

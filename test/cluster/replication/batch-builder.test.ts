@@ -5,9 +5,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { WHOLE_BYTES_MAX } from '../../../cluster/transport/peer/outbox.ts';
+import { BATCH_BYTES } from '../../../node/broker/stream/appender.ts';
 import { PartEntries, partBody } from '../../../proto/entry/part-entry.ts';
 import { encodeBatch } from '../../../proto/peer/replication-frames.ts';
 import { SplitFrame } from '../../../proto/peer/split-frame.ts';
+import { BatchBuilder } from '../../../proto/stream/batch.ts';
+import { ENTRY_HEAD_BYTES } from '../../../proto/stream/entry.ts';
 import { queued } from '../../storage/support.ts';
 import { ScriptedWorld } from './model/scripted-world.ts';
 
@@ -24,4 +27,20 @@ test('a full part is encoded in a batch of its own, which fits into one message 
   const frame = encodeBatch({ queueId: 1, epoch: 1, feedId: 1 }, 0, 1, 1, 1, batch.bytes);
   assert.ok(frame.length <= WHOLE_BYTES_MAX);
   assert.ok(frame instanceof SplitFrame && frame.rest === batch.bytes, 'the frame of a follower is not a copy');
+});
+
+test('full chunks of a stream, with the longest name and filter, each fit into one message of a link', (t) => {
+  const leader = new ScriptedWorld(null).node('a').leader!;
+  t.mock.method(leader.replica.log, 'append', () => {});
+  const builder = new BatchBuilder('n'.repeat(255), 255, 0);
+  builder.copy(Buffer.alloc(BATCH_BYTES), 0, 0, BATCH_BYTES, 'filter');
+  const fullBytes = ENTRY_HEAD_BYTES + builder.finish().length;
+  const positions = [100, fullBytes, 200_000, 200_000, 100, fullBytes].map((bytes) =>
+    leader.publish(true, 0, 0, leader.entryRoom(bytes)),
+  );
+  for (const position of positions) {
+    const { first, count, bytes } = leader.replica.tail.at(position)!;
+    assert.equal(count, 1);
+    assert.ok(encodeBatch({ queueId: 1, epoch: 1, feedId: 1 }, 0, 1, first, count, bytes).length <= WHOLE_BYTES_MAX);
+  }
 });
