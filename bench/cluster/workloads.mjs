@@ -47,7 +47,7 @@ export const workloads = {
   W4: workload('30 workers with prefetch 1', [rate], [1, 3, 30], { confirm: 5, prefetch: 1 }),
   MQ: workload('one queue, 200 unconfirmed', [rate], [1, 1, 1], { confirm: 200, 'ack-every': 50, prefetch: 500 }),
   W2: workload('500 queues, 100 publishers', [rate], [500, 100, 100], { confirm: 10, prefetch: 10 }),
-  W6: workload('bodies of 256 KiB', [rate], [1, 1, 1], { size: 262_144, confirm: 8, prefetch: 16 }),
+  W6: workload('bodies of 256 KiB', [rate, cpu], [1, 1, 1], { size: 262_144, confirm: 8, prefetch: 16 }),
   N2: besideBacklogs('a growing backlog', 1),
   NT: besideBacklogs('ten growing backlogs', 10),
   WB: workload('backlog of 500 MB in 10 queues', backlog, [10, 10, 10], { ...preload, body: 'random' }),
