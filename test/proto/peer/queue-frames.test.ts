@@ -40,7 +40,7 @@ class Frames implements FrameSink {
   }
 
   onBody(body: BodyFrames): void {
-    for (let part = body.next(); part !== null; part = body.next()) this.all.push(joinFrame(part));
+    for (let part = body.next(); part !== null; part = body.next()) this.all.push(joinFrame<Buffer>(part));
   }
 }
 
