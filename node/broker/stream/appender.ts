@@ -5,6 +5,7 @@
  * growing, so a busy stream gets large chunks. Publishers are paused when too many bytes are unanswered.
  */
 
+import { membersOf } from '../../../cluster/metadata/members.ts';
 import type { NestedType } from '../../../proto/amqp10/from-properties.ts';
 import { poison } from '../../../proto/base/poison.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
@@ -107,7 +108,8 @@ export class Appender implements PublishSink, Flushable {
   /** Hot path. */
   publish(message: Message, sink: PublishSink, token: number): void {
     // The log recognises a repetition by the publisher and the sequence of its operation.
-    if (message.isIdempotent || endsBefore(this.open.get('')?.builder.bytes ?? 0, message.memoryBytes)) this.close('');
+    const isBehindLimit = endsBefore(this.open.get('')?.builder.bytes ?? 0, message.memoryBytes) && this.crossesLink;
+    if (message.isIdempotent || isBehindLimit) this.close('');
     const batch = this.batchFor('', 1);
     const { data } = batch.builder;
     const at = data.reserve(4);
@@ -132,7 +134,7 @@ export class Appender implements PublishSink, Flushable {
     if (placement !== undefined) batch.builder.place(placement);
     for (let i = 0; i < places.length; i += 3) {
       const filledBytes = batch.builder.bytes;
-      if (!isSeparate && endsBefore(filledBytes, places[i + 2]! - places[i + 1]!)) {
+      if (!isSeparate && endsBefore(filledBytes, places[i + 2]! - places[i + 1]!) && this.crossesLink) {
         if (i > 0) {
           split ??= new SplitAppend(sink);
           split.unansweredCount++;
@@ -147,6 +149,12 @@ export class Appender implements PublishSink, Flushable {
     this.added(batch, batch.builder.bytes - before, split ?? sink, token);
     this.pauseIfFull(sink);
     if (isSeparate || batch.builder.bytes >= BATCH_BYTES) this.close(name);
+  }
+
+  /** False if this node has the only replica. Larger batches are cheaper then, so one ends only after the limit. */
+  private get crossesLink(): boolean {
+    const { isLed, definition } = this.owner.upstream;
+    return !isLed || membersOf(definition).length > 1;
   }
 
   storeOffset(name: string, offset: bigint | null): void {

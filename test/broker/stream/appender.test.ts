@@ -68,13 +68,16 @@ function itemsOf(count: number, firstId = 0): Item[] {
   return Array.from({ length: count }, (_, i) => [String(firstId + i).padEnd(996), firstId + i]);
 }
 
-function pendingAppender() {
+function pendingAppender(isLed = false) {
   const batches: Buffer[] = [];
   const publish = (message: Message): PublishOutcome => {
     batches.push(message.body());
     return PublishOutcome.pending;
   };
-  const owner = { filterBytes: 16, upstream: { publish } } as unknown as AppenderOwner;
+  const owner = {
+    filterBytes: 16,
+    upstream: { publish, isLed, definition: { replication: null } },
+  } as unknown as AppenderOwner;
   const appender = new Appender(owner, new TurnQueue(() => {}));
   const answers: (readonly [token: number, outcome: PublishOutcome])[] = [];
   const sink = {
@@ -94,6 +97,15 @@ test('a batch is filled up to its limit and beyond it only by a message that is 
   assert.deepEqual(
     batches.map((batch) => readChunk(batch.subarray(1)).records),
     [261, 261, 80, 2],
+  );
+});
+
+test('an append stays in one batch if this node has the only replica', () => {
+  const { batches, appender, sink } = pendingAppender(true);
+  appender.append({ ...appendOf('', itemsOf(400)), filterValues: null }, sink, 0);
+  assert.deepEqual(
+    batches.map((batch) => readChunk(batch.subarray(1)).records),
+    [400],
   );
 });
 
