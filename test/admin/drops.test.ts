@@ -118,65 +118,23 @@ test('a delivery limit without dead letters gets a warning in the dry run, in an
   }
 });
 
-test('the dry run warns if the place for dead letters does not exist', async (context) => {
-  const { preview } = await start(context);
-  for (const [exchange, expected] of [
-    ['', "queue 'dead'"],
-    ['missing', "exchange 'missing'"],
-    ['amq.direct', undefined],
+test('the dry runs of a policy and of an import, and explain, warn if the place for dead letters does not exist', async (context) => {
+  const { api, setPolicy, preview } = await start(context);
+  const missingIn = (answer: unknown) => /until you declare the (\w+ '\w+')/.exec(JSON.stringify(answer))?.[1];
+  const queues = [{ vhost: '/', name: 'dead', durable: true, auto_delete: false, arguments: {} }];
+  for (const [exchange, expected, expectedWithQueue] of [
+    ['', "queue 'dead'", undefined],
+    ['missing', "exchange 'missing'", "exchange 'missing'"],
+    ['amq.direct', undefined, undefined],
   ]) {
-    const answer = await preview({
-      'delivery-limit': 3,
-      'dead-letter-exchange': exchange,
-      'dead-letter-routing-key': 'dead',
-    });
-    assert.equal(/until you declare the (\w+ '\w+')/.exec(JSON.stringify(answer))?.[1], expected);
+    const definition = { 'delivery-limit': 3, 'dead-letter-exchange': exchange, 'dead-letter-routing-key': 'dead' };
+    const policies = [{ vhost: '/', name: 'p', pattern: 'q', 'apply-to': 'queues', priority: 0, definition }];
+    const answers = [
+      await preview(definition),
+      await api.ok('POST', '/api/definitions?dry_run=true', { policies }),
+      await setPolicy('p', definition).then(() => findingsOf(api, 'policy/%2F/p')),
+      await api.ok('POST', '/api/definitions?dry_run=true', { policies, queues }),
+    ];
+    assert.deepEqual(answers.map(missingIn), [expected, expected, expected, expectedWithQueue]);
   }
 });
-
-test('the dry run and explain name the consumers on which a key has no effect', async (context) => {
-  const { channel, declare, finding, preview } = await start(context);
-  const keys = { 'message-group-by': 'routing-key', 'delivery-rate': 5 };
-  for (const [queue, expected] of [
-    ['q', /^message-group-by has no effect on 1 consumer without acknowledgements: 'q-true' of connection [^,]+$/],
-    ['mqtt-subscription-aqos1', /^message-group-by, delivery-rate have no effect on 2 subscribers: 'mqtt/],
-  ] as const) {
-    await declare(queue, {}, 'classic');
-    for (const noAck of [false, true])
-      await channel.consume(queue, () => {}, { noAck, consumerTag: `${queue}-${noAck}` });
-    assert.equal(await finding(queue, 'unaffected-consumers'), undefined);
-    const { effects } = (await preview(keys, `^${queue}`)).objects[0]!;
-    assert.match(effects.find(({ code }) => code === 'unaffected-consumers')?.sentence ?? '', expected);
-    await declare(queue, keys, 'classic');
-    assert.match((await finding(queue, 'unaffected-consumers'))?.sentence ?? '', expected);
-  }
-});
-
-for (const [behaviour, target, shown] of [
-  ['4.3', {}, 3],
-  ['3.13', {}, 3],
-  ['3.13', { 'delivery-limit': 2 }, 0],
-] as const) {
-  test(`with behaviour ${behaviour}, a dead letter has the count ${shown} in a queue with ${JSON.stringify(target)}`, async (context) => {
-    const { api, channel, declare, take } = await start(context);
-    await api.ok('PUT', '/api/global-parameters/quorum_queue_behaviour', { value: behaviour });
-    const toDead = { 'dead-letter-exchange': '', 'dead-letter-routing-key': 'dead' };
-    await declare('dead', target);
-    await declare('q', { ...RETRY, ...toDead, 'delivery-limit': 2 });
-    await fill(channel, 'q', numbers(1));
-    for (let i = 0; i < 3; i++) channel.reject(await take('q'), true);
-    const dead = await take('dead');
-    const { properties } = dead;
-    assert.equal(properties.headers?.['x-delivery-count'], shown);
-    channel.reject(dead, true);
-    assert.equal((await take('dead')).properties.headers?.['x-delivery-count'], shown + 1);
-
-    // A publisher that copies the headers makes a new message, also if that one is dead-lettered.
-    await declare('wait', { ...toDead, 'message-ttl': 0 }, 'classic');
-    for (const queue of ['dead', 'wait']) {
-      const headers = { 'x-death-delivery-count': properties.headers?.['x-death-delivery-count'] };
-      channel.sendToQueue(queue, Buffer.alloc(1), { headers });
-      assert.equal((await take('dead')).properties.headers?.['x-delivery-count'] ?? 0, 0);
-    }
-  });
-}

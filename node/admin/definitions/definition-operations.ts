@@ -7,7 +7,7 @@ import { randomUUID } from 'node:crypto';
 import { PART_TEXT_CHARS_MAX } from '../../../cluster/metadata/batch-parts.ts';
 import type { Command, CommandReply } from '../../../cluster/metadata/commands.ts';
 import type { ParameterDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
-import { type MetadataClient, MetadataUnavailable } from '../../../cluster/metadata-client.ts';
+import { type MetadataClient, MetadataUnavailable, type MetadataView } from '../../../cluster/metadata-client.ts';
 import { isPasswordOf, type PasswordHash } from '../../access/password-hash.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { Slices } from '../../base/slices.ts';
@@ -23,7 +23,7 @@ import type { VhostDefaults } from '../defaults/vhost-defaults.ts';
 import type { ClusterSurvey } from '../objects/cluster-survey.ts';
 import type { Preview } from '../previews/preview.ts';
 import { checkVhostMax } from '../vhosts/vhost-max.ts';
-import { missingDeadLetters } from '../vhosts/work-warnings.ts';
+import { deadLetterWarnings } from '../vhosts/work-warnings.ts';
 import { contentHash, isStoredHash, putHash } from './content-hash.ts';
 import type { Json } from './document.ts';
 import { checkHeap, withinHeap } from './heap-guard.ts';
@@ -69,7 +69,7 @@ export interface ImportOptions {
 export interface ImportPreview {
   readonly changes: readonly DefinitionChange[];
   readonly skipped: readonly string[];
-  /** One line for each parameter that is imported but cannot work. Absent if there is none. */
+  /** One line for each parameter that cannot work, and for each policy that loses dead letters. Absent if there is none. */
   readonly warnings?: readonly string[];
   /** Present if the policies of the file change existing queues or exchanges. */
   readonly policies?: Preview;
@@ -190,7 +190,7 @@ export class DefinitionOperations {
     const { items, skipped } = (await runInSlices(withinHeap(this.plan(input, options)))) ?? { items: [], skipped: [] };
     const before = this.metadata.view;
     const { changes, after } = await runInSlices(previewChanges(before, items));
-    const warnings = await runInSlices(this.warningsOf(items));
+    const warnings = await runInSlices(this.warningsOf(items, after));
     const preview = { changes, skipped, ...(warnings.length > 0 && { warnings }) };
     const changed = changes.filter(({ kind }) => kind === 'policy' || kind === 'operator_policy');
     const vhosts = new Set(
@@ -207,12 +207,13 @@ export class DefinitionOperations {
     return policies.object_count === 0 ? preview : { ...preview, policies };
   }
 
-  private *warningsOf(items: readonly DefinitionItem[]): Steps<readonly string[]> {
+  /** @param after the definitions as they would be after the import */
+  private *warningsOf(items: readonly DefinitionItem[], after: MetadataView): Steps<readonly string[]> {
     const warnings: string[] = [];
     for (const { command } of items) {
       if (command.type === 'put-policy') {
-        const { name, vhost, definition } = command.policy;
-        for (const text of missingDeadLetters(definition))
+        const { name, vhost } = command.policy;
+        for (const text of deadLetterWarnings(command.policy, after))
           warnings.push(`policy '${name}' in vhost '${vhost}': ${text}`);
       }
       if (command.type !== 'put-parameter' || command.parameter.vhost === '') continue;

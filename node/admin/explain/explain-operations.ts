@@ -26,6 +26,7 @@ import type { Report } from '../peers/peer-questions.ts';
 import type { Cell } from '../table.ts';
 import { oneConnection } from '../tables/report-answers.ts';
 import { ineffectiveKeys } from '../vhosts/ineffective-keys.ts';
+import { deadLetterWarnings } from '../vhosts/work-warnings.ts';
 import { ClusterExplainer } from './cluster/explain-cluster.ts';
 import { channelStateColumns, connectionStateColumns, connectionStateOf } from './connection/connection-facts.ts';
 import { explainConnection } from './connection/explain-connection.ts';
@@ -185,6 +186,7 @@ export class NodeExplainOperations implements ExplainOperations {
         ...explainPolicy({
           ...objects,
           ineffective: await ineffectiveKeys(policy, isOperator, view),
+          losses: deadLetterWarnings(policy, view),
           definitionProblem: policyProblem(policy, isOperator, this.parts.topology.exchangeTypes.policyKeys),
         }),
       );

@@ -14,20 +14,17 @@ export interface NamedConsumer {
   readonly isAutoAck: boolean;
 }
 
-/** Returns one sentence, without a full stop, if a policy limits deliveries but has no place for dead letters. */
-export function missingDeadLetters(policy: Readonly<Record<string, unknown>>): string[] {
-  if (!(Number(policy['delivery-limit']) >= 0) || policy['dead-letter-exchange'] !== undefined) return [];
-  return [
-    'delivery-limit without dead-letter-exchange deletes the messages over the limit, unless their queue gets that exchange from an argument or another policy',
-  ];
-}
-
-/** Like `missingDeadLetters`, but also if the exchange or queue for the dead letters does not exist. */
+/** Returns one sentence, without a full stop, if a policy limits deliveries but has no existing place for dead letters. */
 export function deadLetterWarnings({ vhost, definition }: PolicyDefinition, view: Pick<MetadataView, 'get'>): string[] {
   const { 'delivery-limit': limit, 'dead-letter-exchange': exchange, 'dead-letter-routing-key': key } = definition;
+  if (!(Number(limit) >= 0)) return [];
+  if (exchange === undefined) {
+    return [
+      'delivery-limit without dead-letter-exchange deletes the messages over the limit, unless their queue gets that exchange from an argument or another policy',
+    ];
+  }
   const [kind, name] = exchange === '' ? (['queue', key] as const) : (['exchange', exchange] as const);
-  if (!(Number(limit) >= 0) || typeof name !== 'string' || view.get(`${kind}s`, rowKey(vhost, name)) !== null)
-    return missingDeadLetters(definition);
+  if (typeof name !== 'string' || view.get(`${kind}s`, rowKey(vhost, name)) !== null) return [];
   return [`the messages over delivery-limit are deleted until you declare the ${kind} '${name}'`];
 }
 

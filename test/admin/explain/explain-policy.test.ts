@@ -11,6 +11,7 @@ const applied: PolicyState = {
   isOperator: false,
   definitionProblem: null,
   ineffective: [],
+  losses: [],
   queues: one,
   exchanges: none,
   excluded: none,

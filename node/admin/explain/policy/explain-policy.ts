@@ -7,7 +7,6 @@ import { covers } from '../../../../cluster/metadata/policy-match.ts';
 import { keyAgainstStreams } from '../../../../cluster/metadata/policy-rules.ts';
 import { count, names } from '../../../base/words.ts';
 import { hiddenMembers } from '../../hidden-values.ts';
-import { missingDeadLetters } from '../../vhosts/work-warnings.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 
 /** A list of objects, shortened to the first names and the total number. */
@@ -28,6 +27,8 @@ export interface PolicyState {
   readonly definitionProblem: string | null;
   /** Sentences about its keys that have no effect. */
   readonly ineffective: readonly string[];
+  /** Sentences about the messages that its delivery limit deletes. */
+  readonly losses: readonly string[];
   readonly queues: ObjectList;
   readonly exchanges: ObjectList;
   /** The pattern matches, but apply-to excludes this kind of object. */
@@ -40,7 +41,7 @@ export interface PolicyState {
 
 export function explainPolicy(state: PolicyState): (Finding | null)[] {
   const ineffective = state.ineffective.map((sentence) => warning('no-effect', `${sentence}.`));
-  const lossy = missingDeadLetters(state.policy.definition).map((text) => warning('no-dead-letters', `${text}.`));
+  const lossy = state.losses.map((sentence) => warning('no-dead-letters', `${sentence}.`));
   return [
     invalid(state),
     applies(state),

@@ -30,7 +30,7 @@ export async function policyStateOf(
   isOperator: boolean,
   view: MetadataView,
   policies: PolicyNames,
-): Promise<Omit<PolicyState, 'definitionProblem' | 'ineffective'>> {
+): Promise<Omit<PolicyState, 'definitionProblem' | 'ineffective' | 'losses'>> {
   const examined = new ExaminedPolicy(policy);
   const applied = { queue: new Names(), exchange: new Names() };
   const excluded = new Names();
