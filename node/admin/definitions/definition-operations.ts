@@ -145,7 +145,7 @@ export class DefinitionOperations {
     leaderOf?: ImportOptions['leaderOf'],
   ): Promise<Omit<RestorePlan, 'items'>> {
     const { items, ...result } = await runInSlices(withinHeap(this.planOfBackup(lists)));
-    for (const batch of await runInSlices(batchesOf(items))) {
+    for (const batch of await runInSlices(splitBySize(items, charsInBatch, RESTORE_BATCH_CHARS_MAX))) {
       await this.apply(
         withRoomForQueues(batch, this.metadata.view, () => true),
         null,
@@ -285,7 +285,7 @@ export class DefinitionOperations {
   ): Promise<void> {
     const commands = items.map(({ command }) => command);
     if (hash !== null) commands.push(putHash(hash));
-    const parts = await runInSlices(this.partsOf(commands, leaderOf));
+    const parts = await runInSlices(splitBySize(this.placed(commands, leaderOf), charsOf, PART_CHARS_MAX));
     if (parts.length === 1) {
       this.check(await this.propose({ type: 'batch', commands: parts[0]! }), items);
       return;
@@ -302,30 +302,13 @@ export class DefinitionOperations {
     this.check(await this.propose({ type: 'batch-commit', batchId, parts: parts.length }), items);
   }
 
-  private *partsOf(
-    commands: readonly Command[],
-    leaderOf: ImportOptions['leaderOf'],
-  ): Steps<readonly (readonly Command[])[]> {
-    const parts: Command[][] = [];
-    let chars = 0;
-    for (const unplaced of commands) {
-      const command = this.placed(unplaced, leaderOf);
-      const { length } = JSON.stringify(command);
-      if (parts.length === 0 || chars + length > PART_CHARS_MAX) {
-        parts.push([]);
-        chars = 0;
-      }
-      parts.at(-1)!.push(command);
-      chars += length;
-      yield;
+  /** Places each queue by the current policies. The cluster adjusts its replicas to imported policies afterwards. */
+  private *placed(commands: readonly Command[], leaderOf: ImportOptions['leaderOf']): Iterable<Command> {
+    for (const command of commands) {
+      if (command.type !== 'declare-queue' || this.placement === null) yield command;
+      else
+        yield { ...command, placement: this.placement.ofNew(command.queue, leaderOf?.(command.queue) ?? this.nodeId) };
     }
-    return parts;
-  }
-
-  /** Places a queue by the current policies. The cluster adjusts its replicas to imported policies afterwards. */
-  private placed(command: Command, leaderOf: ImportOptions['leaderOf']): Command {
-    if (command.type !== 'declare-queue' || this.placement === null) return command;
-    return { ...command, placement: this.placement.ofNew(command.queue, leaderOf?.(command.queue) ?? this.nodeId) };
   }
 
   private async propose(command: Command): Promise<CommandReply> {
@@ -350,20 +333,29 @@ function checkHeapFor(items: readonly DefinitionItem[]): void {
   checkHeap(items.reduce((sum, { command }) => sum + (HEAP_BY_COMMAND[command.type] ?? HEAP_PER_ITEM), 0));
 }
 
-/** An item that exceeds a part of a batch is a batch of its own, which needs no parts. */
-function* batchesOf(items: readonly DefinitionItem[]): Steps<readonly (readonly DefinitionItem[])[]> {
-  const batches: DefinitionItem[][] = [];
-  let chars = Infinity;
+function charsOf(command: Command): number {
+  return JSON.stringify(command).length;
+}
+
+/** An item that exceeds a part of a batch fills a batch of its own, which needs no parts. */
+function charsInBatch({ command }: DefinitionItem): number {
+  const chars = charsOf(command);
+  return chars > PART_TEXT_CHARS_MAX - PART_CHARS_MAX ? RESTORE_BATCH_CHARS_MAX : chars;
+}
+
+/** Splits the items into lists of at most `sizeMax`, and keeps their order. A larger item gets a list of its own. */
+function* splitBySize<Item>(items: Iterable<Item>, sizeOf: (item: Item) => number, sizeMax: number): Steps<Item[][]> {
+  const lists: Item[][] = [];
+  let listSize = Infinity;
   for (const item of items) {
-    const { length } = JSON.stringify(item.command);
-    const weight = length > PART_TEXT_CHARS_MAX - PART_CHARS_MAX ? RESTORE_BATCH_CHARS_MAX : length;
-    if (chars + weight > RESTORE_BATCH_CHARS_MAX) {
-      batches.push([]);
-      chars = 0;
+    const size = sizeOf(item);
+    if (listSize + size > sizeMax) {
+      lists.push([]);
+      listSize = 0;
     }
-    batches.at(-1)!.push(item);
-    chars += weight;
+    lists.at(-1)!.push(item);
+    listSize += size;
     yield;
   }
-  return batches;
+  return lists;
 }
