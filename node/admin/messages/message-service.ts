@@ -151,8 +151,7 @@ export class MessageService {
       const queue = session.queueForDeleting(name);
       if (queue === null) throw notFound('queue', name, actor.vhost);
       if (isStream(queue)) throw preconditionFailed(`'${name}' is a stream: it has no delayed messages`);
-      const copy = this.parts.broker.copiedVhosts.get(actor.vhost);
-      if (copy !== undefined) throw unavailable(copy.reason);
+      this.checkServed(actor.vhost);
       return queue;
     };
     const source = await whenDecided(() => new SourceQueue(session, name, this.askLeader, find));
@@ -235,8 +234,7 @@ export class MessageService {
       const source = await whenDecided(() => {
         const found = session.queueForReading(queue);
         if (isStream(found)) return found; // its copy can have messages that the old broker lacks
-        const copy = this.parts.broker.copiedVhosts.get(actor.vhost);
-        if (copy !== undefined) throw unavailable(copy.reason);
+        this.checkServed(actor.vhost);
         return new SourceQueue(session, queue, this.askLeader);
       });
       return await read(source);
@@ -248,9 +246,14 @@ export class MessageService {
   /** Opens a session that adds or removes messages of applications. */
   private async movingSessionOf(actor: Actor): Promise<Session> {
     const session = await this.sessionOf(actor);
-    const copy = this.parts.broker.copiedVhosts.get(actor.vhost);
-    if (copy !== undefined) throw unavailable(copy.reason);
+    this.checkServed(actor.vhost);
     return session;
+  }
+
+  /** Throws if another broker has the messages of the vhost, as during a migration. */
+  private checkServed(vhost: string): void {
+    const copy = this.parts.broker.copiedVhosts.get(vhost);
+    if (copy !== undefined) throw unavailable(copy.reason);
   }
 
   /** Opens a session for the actor. The session owns no channels and no exclusive queues, so it need not be closed. */
