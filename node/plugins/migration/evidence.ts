@@ -119,9 +119,13 @@ export class Watch {
   }
 }
 
-/** Tells a node that does not answer from other faults. */
+/**
+ * Tells a node that does not answer from other faults, to choose the advice. It reads the text, because a task reports
+ * nothing else about its error. Quoted names do not count: a queue may be called `heartbeat`.
+ */
 export function causeOf(fault: string): Cause {
-  return /no answer|heartbeat|Cannot reach|timed out|in time|status 5\d\d/i.test(fault) ? 'silent' : 'failed';
+  const withoutNames = fault.replace(/(?<!\w)'[^']*'/g, '');
+  return /no answer|heartbeat|Cannot reach|timed out|in time|status 5\d\d/i.test(withoutNames) ? 'silent' : 'failed';
 }
 
 /** @param side the broker that is to get the messages */

@@ -2,7 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { statusLines } from '../../../node/plugins/migration/command.ts';
-import { type Evidence, LAG_MS, type Verdict, verdictOf, Watch } from '../../../node/plugins/migration/evidence.ts';
+import {
+  causeOf,
+  type Evidence,
+  LAG_MS,
+  type Verdict,
+  verdictOf,
+  Watch,
+} from '../../../node/plugins/migration/evidence.ts';
 import type { Status } from '../../../node/plugins/migration/status.ts';
 import { type ListedQueue, sightingOf } from '../../../node/plugins/migration/survey.ts';
 import { Tally } from '../../../node/plugins/migration/tally.ts';
@@ -119,3 +126,11 @@ test('status begins with a summary, and stays short', () => {
   assert.ok(lines.length < 60 && lines.includes("  'q'  unknown: it is down on a"), lines.join('\n'));
   assert.match(statusLines({ ...status, source_error: 'refused' })[1]!, /of the old broker are unknown\.$/);
 });
+
+for (const [fault, cause] of [
+  ['Cannot reach http://old:15672 (connect ECONNREFUSED): check the host and the port', 'silent'],
+  ["the broker's node has missed a heartbeat in vhost 'shop'", 'silent'],
+  ["ACCESS_REFUSED - access to queue 'heartbeat' in vhost '/' refused for user 'mover'", 'failed'],
+] as const) {
+  test(`the fault "${fault}" gets the advice for the cause ${cause}`, () => assert.equal(causeOf(fault), cause));
+}
