@@ -14,6 +14,8 @@ export type Application = Client & { readonly connections: number };
 
 export type Waiting = QueueName & { readonly messages: number };
 
+type Connection = Pick<RelayedClient, 'vhost' | 'user' | 'port'>;
+
 export function applicationsOf(clients: readonly Client[]): readonly Application[] {
   const all = new Map<string, Application>();
   for (const { name, user, vhost, host, protocol, problem } of clients) {
@@ -28,21 +30,32 @@ export function applicationsOf(clients: readonly Client[]): readonly Application
  * Returns the connections of the old broker that are not `known`. Address translation can change a port, so a known
  * connection without a match stands for any other one of its user, unless `isExact`.
  */
-export function others<Listed extends Pick<RelayedClient, 'vhost' | 'user' | 'port'>>(
+export function others<Listed extends Connection>(
   listed: readonly Listed[],
-  known: readonly Pick<RelayedClient, 'vhost' | 'user' | 'port'>[],
+  known: readonly Connection[],
   isExact = false,
 ): readonly Listed[] {
-  for (const hasPort of isExact ? [true] : [true, false]) {
-    const keyOf = ({ vhost, user, port }: (typeof known)[number]) => JSON.stringify([vhost, user, hasPort && port]);
-    const without = <Each extends (typeof known)[number]>(all: readonly Each[], taken: typeof known) => {
-      const counts = new Map<string, number>();
-      for (const each of taken) counts.set(keyOf(each), (counts.get(keyOf(each)) ?? 0) + 1);
-      return all.filter((each) => counts.set(keyOf(each), (counts.get(keyOf(each)) ?? 0) - 1).get(keyOf(each))! < 0);
-    };
-    [listed, known] = [without(listed, known), without(known, listed)];
+  const withPort = ({ vhost, user, port }: Connection) => JSON.stringify([vhost, user, port]);
+  const withoutPort = ({ vhost, user }: Connection) => JSON.stringify([vhost, user]);
+  const unknown = unmatched(listed, known, withPort);
+  return isExact ? unknown : unmatched(unknown, unmatched(known, listed, withPort), withoutPort);
+}
+
+/** Returns the connections without a partner that has the same key. Each partner counts once. */
+function unmatched<Each extends Connection>(
+  connections: readonly Each[],
+  partners: readonly Connection[],
+  keyOf: (connection: Connection) => string,
+): readonly Each[] {
+  const counts = new Map<string, number>();
+  for (const key of partners.map(keyOf)) counts.set(key, (counts.get(key) ?? 0) + 1);
+  const left: Each[] = [];
+  for (const connection of connections) {
+    const count = counts.get(keyOf(connection)) ?? 0;
+    if (count === 0) left.push(connection);
+    else counts.set(keyOf(connection), count - 1);
   }
-  return listed;
+  return left;
 }
 
 /** Omits the clients of nodes that do not answer. */
