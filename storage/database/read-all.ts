@@ -24,10 +24,21 @@ export async function readAll(
   isKeysOnly = false,
 ): Promise<KeyValue[]> {
   const all: KeyValue[] = [];
+  for await (const pairs of slicesOf(kv, from, until, isKeysOnly)) for (const pair of pairs) all.push(pair);
+  return all;
+}
+
+/** Yields the pairs of a range in slices. The caller may write between two slices. */
+export async function* slicesOf(
+  kv: Pick<KeyValueDatabase, 'read'>,
+  from: Buffer,
+  until: Buffer,
+  isKeysOnly = false,
+): AsyncGenerator<readonly KeyValue[]> {
   for (;;) {
     const { pairs, isEnd } = await readSlice(kv, from, until, SLICE_BYTES, isKeysOnly);
-    for (const pair of pairs) all.push(pair);
-    if (isEnd) return all;
+    yield pairs;
+    if (isEnd) return;
     from = keyAfter(pairs.at(-1)!.key);
   }
 }
@@ -69,16 +80,14 @@ export function firstKey(kv: Pick<KeyValueDatabase, 'read'>, from: Buffer, until
   return oneKey(kv, from, until, false);
 }
 
-function oneKey(
+async function oneKey(
   kv: Pick<KeyValueDatabase, 'read'>,
   from: Buffer,
   until: Buffer,
   isReverse: boolean,
 ): Promise<Buffer | null> {
-  const range = { from, until, isReverse, isKeysOnly: true, countMax: 1, bytesMax: 1 };
-  return new Promise((resolve, reject) => {
-    kv.read(range, (error, pairs) => (error === null ? resolve(pairs[0]?.key ?? null) : reject(error)));
-  });
+  const { pairs } = await readRange(kv, { from, until, isReverse, isKeysOnly: true, countMax: 1, bytesMax: 1 });
+  return pairs[0]?.key ?? null;
 }
 
 /** Returns the smallest key above `key`. */

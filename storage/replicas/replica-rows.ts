@@ -17,7 +17,7 @@ import { type EpochStart, type Operation, readOperations, writeOperation } from 
 import { isSealed, VALUE_HEADER_BYTES, VALUE_VERSION } from '../database/checksum.ts';
 import { DamageError, type KeyValue, type KeyValueDatabase, type WriteBatch } from '../database/key-value.ts';
 import { KeySpace, Prefix, persistentHead, queueIdOf, rowKey, rowNumber } from '../database/message-keys.ts';
-import { decodeEach, keyAfter, readSlice } from '../database/read-all.ts';
+import { decodeEach, slicesOf } from '../database/read-all.ts';
 import { VarintReader, VarintWriter, writtenValue } from '../database/varint.ts';
 import type { RangePages } from '../messages/range-pages.ts';
 import { HeadRows } from './head-rows.ts';
@@ -208,12 +208,6 @@ export async function eachPair(
   prefix: Prefix,
   take: (pair: KeyValue) => void,
 ): Promise<void> {
-  let from: Buffer = Buffer.from([prefix]);
-  const until = Buffer.from([prefix + 1]);
-  for (;;) {
-    const { pairs, isEnd } = await readSlice(kv, from, until);
+  for await (const pairs of slicesOf(kv, Buffer.of(prefix), Buffer.of(prefix + 1)))
     for (const pair of pairs) take(pair);
-    if (isEnd) return;
-    from = keyAfter(pairs.at(-1)!.key);
-  }
 }

@@ -10,7 +10,7 @@ import { type KeyValue, WriteBatch } from '../database/key-value.ts';
 import type { LevelDatabase } from '../database/level-database.ts';
 import { keysEnd, Prefix, persistentHead, queueIdOf } from '../database/message-keys.ts';
 import { unpackValue } from '../database/packed-values.ts';
-import { keyAfter, readAll, readSlice } from '../database/read-all.ts';
+import { readAll, slicesOf } from '../database/read-all.ts';
 import { writeNow } from '../database/write-now.ts';
 import {
   canBeSpooled,
@@ -89,12 +89,9 @@ async function revise(
   visit: (pair: KeyValue, batch: WriteBatch) => unknown,
 ): Promise<void> {
   const batch = new WriteBatch();
-  for (let from: Buffer = Buffer.of(prefix); ; ) {
-    const { pairs, isEnd } = await readSlice(rows, from, Buffer.of(prefix + 1));
+  for await (const pairs of slicesOf(rows, Buffer.of(prefix), Buffer.of(prefix + 1))) {
     for (const pair of pairs) await visit(pair, batch);
     await writeRepair(rows, batch);
-    if (isEnd) return;
-    from = keyAfter(pairs.at(-1)!.key);
   }
 }
 
