@@ -3,14 +3,18 @@
  *
  * One table can have the references to gigabytes of messages, so lost references are restored. A reference without an
  * intact value is a damaged record, which the repair of the queues reports and deletes afterwards (storage/loss).
+ *
+ * The repair takes many writes, and only the last one has the new counts. With the old counts, an ordinary start could
+ * take restored values for orphans and delete them. So the first write adds a row that makes such a start fail, and the
+ * last write deletes it.
  */
-import { isSealed } from '../database/checksum.ts';
+import { isSealed, VALUE_VERSION } from '../database/checksum.ts';
 import type { JournaledDatabase } from '../database/journaled-database.ts';
 import { type KeyValue, WriteBatch } from '../database/key-value.ts';
 import type { LevelDatabase } from '../database/level-database.ts';
 import { keysEnd, Prefix, persistentHead, queueIdOf } from '../database/message-keys.ts';
 import { unpackValue } from '../database/packed-values.ts';
-import { readAll, slicesOf } from '../database/read-all.ts';
+import { firstKey, readAll, slicesOf } from '../database/read-all.ts';
 import { writeNow } from '../database/write-now.ts';
 import {
   canBeSpooled,
@@ -18,17 +22,20 @@ import {
   NEXT_KEY,
   numberOf,
   ownerOf,
+  REPAIR_KEY,
   readNext,
   readReference,
   readSection,
   referenceValue,
   SECTION_PLACES,
+  SPOOL_START,
 } from './spool-rows.ts';
 import { SpoolSpace } from './spool-space.ts';
 
 type Rows = JournaledDatabase<LevelDatabase>;
 
 export async function repairSpool(rows: Rows): Promise<SpoolSpace> {
+  await markRepair(rows);
   const space = new SpoolSpace();
   const counts = new WriteBatch();
   for (const { key, value } of await readAll(rows, NEXT_KEY, keysEnd(NEXT_KEY))) {
@@ -60,6 +67,14 @@ export async function repairSpool(rows: Rows): Promise<SpoolSpace> {
   space.writeInto(counts);
   await writeRepair(rows, counts);
   return space;
+}
+
+/** An empty spool has no values to lose, and may belong to a format that does not know these rows. */
+async function markRepair(rows: Rows): Promise<void> {
+  if ((await firstKey(rows, SPOOL_START, keysEnd(SPOOL_START))) === null) return;
+  const batch = new WriteBatch();
+  batch.add(REPAIR_KEY, Buffer.of(VALUE_VERSION));
+  await writeRepair(rows, batch);
 }
 
 /** Returns the places of the intact values. @param nextPlace that of the last commit that is left */

@@ -24,6 +24,8 @@ const NUMBERED_KEY_BYTES = 7;
 export const PLACE_BYTES = 1024;
 export const SECTION_PLACES = 8 * 1024;
 export const NEXT_KEY = Buffer.of(Prefix.spoolSections);
+/** Exists during a repair. Its value has no checksum, so older releases also refuse to start, and their repair deletes it. */
+export const REPAIR_KEY = Buffer.of(Prefix.spoolSections, 0);
 export const SPOOL_START = Buffer.of(Prefix.spool);
 /** The copies of one lane have these first bytes in common. */
 export const COPY_HEAD_BYTES = 1 + POSITION_AT;

@@ -11,6 +11,7 @@ import {
   NEXT_KEY,
   numberOf,
   placeKey,
+  REPAIR_KEY,
   readNext,
   readReference,
   readSection,
@@ -27,6 +28,7 @@ const COPIES_START = Buffer.of(Prefix.spoolCopies);
 export async function loadSpool(kv: KeyValueDatabase, path: string): Promise<SpoolSpace> {
   const space = new SpoolSpace();
   for (const { key, value } of await readAll(kv, NEXT_KEY, keysEnd(NEXT_KEY))) {
+    if (key.equals(REPAIR_KEY)) throw new DamageError(`${path}: the repair of its backlogs was interrupted`);
     if (!isSealed(key, value)) throw new DamageError(`${path}: the row ${key.toString('hex')} of the spool is damaged`);
     if (key.equals(NEXT_KEY)) space.nextPlace = readNext(value);
     else space.sections.set(numberOf(key), readSection(value));

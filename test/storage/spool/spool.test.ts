@@ -10,6 +10,7 @@ import { describe, type TestContext, test } from 'node:test';
 import { SeededRandom } from '../../../proto/base/seeded-random.ts';
 import { isSealed } from '../../../storage/database/checksum.ts';
 import { WriteBatch, type WriteDone } from '../../../storage/database/key-value.ts';
+import { LevelDatabase } from '../../../storage/database/level-database.ts';
 import { KeySpace, Prefix, persistentHead, queueIdOf } from '../../../storage/database/message-keys.ts';
 import { readAll, readRange } from '../../../storage/database/read-all.ts';
 import { called } from '../../../storage/database/steps.ts';
@@ -23,6 +24,7 @@ import { waitFor } from '../../support/wait-for.ts';
 const [KIB, MIB] = [1024, 1024 * 1024];
 const MESSAGES = { from: Buffer.of(Prefix.records), until: Buffer.of(Prefix.parts + 1) };
 const NO_SPACE = new Error('No space left on device');
+const INTERRUPTED = new Error('interrupted');
 
 /** Null deletes. */
 type Change = readonly [key: Buffer, value: Buffer | null];
@@ -328,6 +330,34 @@ describe('the spool', { skip: process.platform !== 'linux' && 'it needs the jour
     await assert.rejects(world.restart(), /the counts of the spool are gone/);
     await world.restart(true);
     await world.assertIntact();
+  });
+
+  test('a repair that is interrupted at any write must be repeated, and then loses nothing', async (t) => {
+    const { write } = LevelDatabase.prototype;
+    for (let writeCount = 0; ; writeCount++) {
+      const world = await World.open(t);
+      await world.write([[record(0), noise()]]);
+      for (const key of [NEXT_KEY, sectionKey(0)]) await world.damage([key, null]);
+      let left = writeCount;
+      const { mock } = t.mock.method(
+        LevelDatabase.prototype,
+        'write',
+        function (this: LevelDatabase, batch: WriteBatch, isSync: boolean, done: WriteDone) {
+          if (left-- > 0) write.call(this, batch, isSync, done);
+          else setImmediate(done, INTERRUPTED);
+        },
+      );
+      await world.restart(true).catch((error) => assert.equal(error, INTERRUPTED));
+      mock.restore();
+      const isFinished = left >= 0;
+      if (!isFinished) {
+        await assert.rejects(world.restart(), writeCount === 0 ? /counts of the spool/ : /repair .* was interrupted/);
+        await world.restart(true);
+      }
+      await world.restart();
+      await world.assertIntact();
+      if (isFinished) return;
+    }
   });
 
   test('every start names a value that the write-ahead log has lost, until the loss is accepted', async (t) => {
