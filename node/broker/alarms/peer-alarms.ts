@@ -5,7 +5,7 @@
  *
  * A migration blocks queues in the same way until their backlog has arrived, but only for clients.
  *
- * A publisher keeps its messages for a blocked queue on this node (queue-writer.ts), and this class counts them.
+ * A publisher keeps its messages for a blocked queue on this node (blocked-targets.ts), and this class counts them.
  *
  * Source: docs/operating/alarms.md.
  */

@@ -10,8 +10,8 @@
  * with the role `patient`, as for dead letters, retries a limited number of such publishes instead. Only that writer waits for
  * the queues of QoS 0 subscriptions (best-effort.ts).
  *
- * Messages for a queue that the alarm of another node blocks are held here, if the sink has `onBlocked`. The other
- * queues of such a message get it at once.
+ * Messages for a queue that the alarm of another node blocks are held (blocked-targets.ts), if the sink has
+ * `onBlocked`. The other queues of such a message get it at once.
  *
  * A message with very many queues reaches them over several turns (wide-fanout.ts). In a transaction, a large body
  * is no reason for that, because the transaction should be stored in one commit.
@@ -32,6 +32,7 @@ import { deadLettersRefused } from '../queue/arguments.ts';
 import { DYING_BYTES_MAX, DYING_COUNT_MAX } from '../queue/dying.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts';
 import { UnusableQueue } from '../queue/unusable-queue.ts';
+import { BlockedTargets, type BlockedWriter } from './blocked-targets.ts';
 import { ConfirmTracker } from './confirm-tracker.ts';
 import { PublishTarget } from './publish-target.ts';
 import {
@@ -61,9 +62,6 @@ export const FAN_OUT_BYTES_MAX = 16 * 1024 * 1024;
 const AWAY_COUNT_MAX = DYING_COUNT_MAX / 2;
 const AWAY_BYTES_MAX = DYING_BYTES_MAX / 2;
 
-/** Estimated memory of a closed publisher, with its connection, that its held messages keep alive. */
-const HELD_OVERHEAD_BYTES = 16 * 1024;
-
 const ATTEMPTS_PER_TURN = 3;
 const RETRY_MS_MIN = 10;
 const RETRY_MS_MAX = 500;
@@ -85,7 +83,7 @@ export interface QueueWriterContext {
 }
 
 export class QueueWriter
-  implements PublishSink, Flushable, DeadlineItem, PeerAlarmWatcher, PausedPublisher, WideWriter, Cache
+  implements PublishSink, Flushable, DeadlineItem, PeerAlarmWatcher, BlockedWriter, PausedPublisher, WideWriter, Cache
 {
   readonly turnStage = TurnStage.queues;
   isDirty = false;
@@ -100,14 +98,10 @@ export class QueueWriter
   private readonly movedTargets = new LazySet<PublishTarget>();
   /** Null if the sink ignores the alarms of other nodes. */
   private readonly peerAlarms: PeerAlarms | null;
-  private readonly blockedTargets = new LazySet<PublishTarget>();
+  /** Null until such an alarm blocks this publisher. */
+  private blocked: BlockedTargets | null = null;
   /** Null until a message has very many queues. */
   private waiting: WaitingTargets | null = null;
-  private block: PeerBlock | null = null;
-  /** The node to which the publisher has sent a direct reply during its alarm. */
-  private replyNodeId: string | null = null;
-  /** Whether the node held too many messages already when `block` began. */
-  private isSurplus = false;
   private isCheckDue = false;
   private lastQueue: Queue | null = null;
   private lastTarget: PublishTarget | null = null;
@@ -211,12 +205,10 @@ export class QueueWriter
   close(): void {
     this.isClosed = true;
     this.context.caches?.release(this, 0);
-    this.replyNodeId = null;
     for (const { outstanding, destination } of this.targets.values()) {
       if (outstanding > 0) destination.queue.onSinkClosed?.();
     }
-    this.tellBlock();
-    if (this.block !== null && this.isSurplus && this.context.peerAlarms.isFull) this.discardHeld(this.block);
+    this.blocked?.close();
     this.updateWatch();
   }
 
@@ -293,7 +285,10 @@ export class QueueWriter
       return this.spread(target, message, token);
     }
     if (this.isBestEffort(target)) return this.giveBestEffort(target, message);
-    if (target.alarm !== null) return this.hold(target, message, token);
+    if (target.alarm !== null) {
+      this.blocked!.hold(target, message, token);
+      return PublishOutcome.pending;
+    }
     if (target.isMoved) {
       if (target.isAway && !this.mayWait(message)) return PublishOutcome.rejected;
       target.buffer(token, message);
@@ -418,11 +413,8 @@ export class QueueWriter
     }
     const isExclusive = (target.destination.queue.definition.owner?.connectionId ?? null) !== null;
     if (isExclusive && this.role === 'client' && !this.isSentAway) return PublishOutcome.unavailable;
-    let { count, bytes } = this.tracker;
-    for (const blocked of this.blockedTargets.values()) {
-      count -= blocked.heldCount;
-      bytes -= blocked.heldBytes;
-    }
+    const count = this.tracker.count - (this.blocked?.heldCount ?? 0);
+    const bytes = this.tracker.bytes - (this.blocked?.heldBytes ?? 0);
     const isRoomLeft = count <= AWAY_COUNT_MAX && bytes <= AWAY_BYTES_MAX && this.sink.hasRoomToWait !== false;
     return this.role === 'patient' && isRoomLeft ? PublishOutcome.moved : PublishOutcome.rejected;
   }
@@ -462,78 +454,42 @@ export class QueueWriter
 
   /** Blocks the publisher if it has sent a direct reply to a node that is low on memory. */
   onReplySent(nodeId: string | null): void {
-    if ((this.peerAlarms?.reasonForReplies(nodeId) ?? null) === null) return;
-    this.replyNodeId = nodeId;
-    this.tellBlock();
+    if ((this.peerAlarms?.reasonForReplies(nodeId) ?? null) !== null) this.openBlocked().addReplyNode(nodeId);
   }
 
-  /** Blocks the target if its queue is blocked. Only `checkAlarms` frees it, so that held messages come first. */
+  /** Blocks the target if its queue is blocked. */
   private checkAlarm(target: PublishTarget): void {
     if (target.alarm !== null || this.isBestEffort(target)) return;
-    target.alarm = this.context.peerAlarms.reasonFor(target.destination, this.role === 'client');
-    if (target.alarm === null) return;
-    this.blockedTargets.add(target);
-    this.countHeld(target, HELD_OVERHEAD_BYTES);
-    this.tellBlock();
+    const alarm = this.context.peerAlarms.reasonFor(target.destination, this.role === 'client');
+    if (alarm !== null) this.openBlocked().add(target, alarm);
+  }
+
+  private openBlocked(): BlockedTargets {
+    this.blocked ??= new BlockedTargets(this.context.peerAlarms, this.context.clock, this, this.role === 'client');
+    return this.blocked;
   }
 
   private checkAlarms(): void {
     this.isCheckDue = false;
-    for (const target of [...this.blockedTargets.values()]) {
-      const alarm = this.context.peerAlarms.reasonFor(target.destination, this.role === 'client');
-      if (alarm === null) this.free(target);
-      else target.alarm = alarm;
-    }
+    this.blocked?.review();
     // A paused publisher writes nothing, and would not learn why its queue does not answer.
     if (!this.isFlowOpen && !this.isClosed) {
       for (const target of this.targets.values()) if (target.outstanding > 0) this.checkAlarm(target);
     }
-    this.tellBlock();
+    this.blocked?.report();
   }
 
-  private hold(target: PublishTarget, message: Message, token: number): PublishOutcome {
-    target.buffer(token, message);
-    target.heldCount++;
-    this.countHeld(target, message.memoryBytes);
-    return PublishOutcome.pending;
+  rejectWaiting({ buffered }: PublishTarget): void {
+    while (buffered.length > 0) this.answered(buffered.shift()!.token, PublishOutcome.rejected);
   }
 
-  private countHeld(target: PublishTarget, bytes: number): void {
-    target.heldBytes += bytes;
-    this.context.peerAlarms.heldBytes += bytes;
-  }
-
-  private free(target: PublishTarget): void {
-    this.blockedTargets.delete(target);
-    this.countHeld(target, -target.heldBytes);
-    target.heldCount = 0;
-    target.alarm = null;
-    this.giveWaiting(target);
-  }
-
-  private discardHeld({ what }: PeerBlock): void {
-    this.context.peerAlarms.reportLoss(what);
-    for (const target of [...this.blockedTargets.values()]) {
-      while (target.buffered.length > 0) this.answered(target.buffered.shift()!.token, PublishOutcome.rejected);
-      this.free(target);
-    }
-    this.tellBlock();
-  }
-
-  private tellBlock(): void {
-    const [first] = this.blockedTargets.values();
-    const forReplies = this.context.peerAlarms.reasonForReplies(this.replyNodeId);
-    if (forReplies === null) this.replyNodeId = null;
-    const what = first?.alarm ?? forReplies;
-    if (what === (this.block?.what ?? null)) return;
-    if (this.block === null) this.isSurplus = this.context.peerAlarms.isFull;
-    this.block = what === null ? null : { what, sinceMs: this.block?.sinceMs ?? this.context.clock.wallMs() };
+  onBlockChanged(block: PeerBlock | null): void {
     this.updateWatch();
-    if (what === null || !this.isClosed) this.sink.onBlocked?.(this.block);
+    if (block === null || !this.isClosed) this.sink.onBlocked?.(block);
   }
 
   private updateWatch(): void {
-    if (this.block !== null || !(this.isFlowOpen || this.isClosed)) this.peerAlarms?.watch(this);
+    if (this.blocked?.isBlocked === true || !(this.isFlowOpen || this.isClosed)) this.peerAlarms?.watch(this);
     else this.peerAlarms?.unwatch(this);
   }
 
