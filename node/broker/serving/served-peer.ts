@@ -4,7 +4,7 @@
  *
  * The object outlives a link, but not the other node's process. Without a link, deliveries pause and holders keep
  * their messages for a grace period. On the next link, the node reports which messages its clients have, and the other
- * messages are requeued. Sequence numbers ensure that a repeated publish is accepted once. While a replicated queue is
+ * messages are requeued. A repeated publish is accepted once (served-publisher.ts). While a replicated queue is
  * opening (Leadership), all requests except publishes and subscriptions wait.
  *
  * Source: docs/internals/replication.md, the client's node; replication rules 20 to 22, 34, 35.
@@ -45,7 +45,7 @@ import { isUpstream } from '../stream/questions.ts';
 import { LinkAsker } from './link-asker.ts';
 import { placed, type ServedClients, ServedHolder } from './served-holder.ts';
 import { ServedHolders } from './served-holders.ts';
-import { ServedPublisher } from './served-publisher.ts';
+import { type PublishingNode, ServedPublisher } from './served-publisher.ts';
 import { putQuestion, settleOutcomeOf, streamQuestionOf, subscribeRequestOf } from './served-requests.ts';
 import { SettleAnswers } from './settle-answers.ts';
 
@@ -64,7 +64,7 @@ export interface ServedPeerContext {
   hasFeature(name: FeatureName): boolean;
 }
 
-export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineItem {
+export class ServedPeer implements QueueRequestHandler, ServedClients, PublishingNode, DeadlineItem {
   deadlineIndex = -1;
   deadlineAtMs = Number.POSITIVE_INFINITY;
   readonly nodeId: string;
@@ -96,7 +96,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     return this.holders.size;
   }
 
-  private get publisherId(): number {
+  get publisherId(): number {
     this.knownPublisherId ||= this.context()!.publisherIdOf(this.nodeId, this.incarnation);
     return this.knownPublisherId;
   }
@@ -211,41 +211,15 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
       return;
     }
     const publisher = this.publishers.get(queueId) ?? this.addPublisher(queue, sequence, isRepeated);
-    if (sequence <= publisher.lastSequence) {
-      if (!publisher.pending.has(sequence)) publisher.answerAgain(sequence);
-      return;
-    }
-    publisher.lastSequence = sequence;
-    if (this.isInLog(queueId, sequence, isRepeated, message)) {
-      publisher.answer(sequence, PublishOutcome.accepted);
-      return;
-    }
-    // This node may have accepted the publish before a restart, so the message is marked as redelivered (rule 22).
-    if (isRepeated && !publisher.isKnownWhole && this.leading(queueId)?.mayBeSecond(this.nodeId, message) !== false)
-      message.isRepeated = true;
-    publisher.publish(queue, message, sequence);
+    const leadership = this.context()!.leaderships.find(queueId);
+    if (publisher.admit(message, sequence, isRepeated, leadership)) publisher.publish(queue, message, sequence);
   }
 
   private addPublisher(queue: LiveQueue, firstSequence: number, isRepeated: boolean): ServedPublisher {
-    const publisher = new ServedPublisher(this.currentCarrier, queue, firstSequence - 1, !isRepeated);
+    const publisher = new ServedPublisher(this, queue, firstSequence - 1, !isRepeated);
     this.publishers.set(queue.id, publisher);
     if (isRepeated) this.leading(queue.id)?.onRepeating(this.nodeId, this.publisherId);
     return publisher;
-  }
-
-  /**
-   * Returns whether a replicated log already has the publish (rule 20). For a new publish to such a log, also sets the
-   * message's publisher id and sequence.
-   */
-  private isInLog(queueId: number, sequence: number, isRepeated: boolean, message: Message): boolean {
-    if (message.isIdempotent) return false; // the queue detects repetitions by the message's own publisher id
-    const leadership = this.context()?.leaderships.find(queueId) ?? null;
-    if (leadership === null) return false;
-    const { publisherId } = this;
-    if (isRepeated && leadership.hasTaken(publisherId, sequence)) return true;
-    message.publisherId = publisherId;
-    message.sequence = sequence;
-    return false;
   }
 
   onSubscribe(fields: SubscribeFields): void {
@@ -494,8 +468,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
       return;
     }
     const publisher = this.publishers.get(queueId) ?? this.addPublisher(queue, sequence, true);
-    if (publisher.pending.has(sequence)) return; // the queue has an earlier attempt, and will answer it
-    publisher.onPublished(queue, sequence, PublishOutcome.rejected);
+    publisher.reject(sequence);
   }
 
   private find(queueId: number): LiveQueue | 'gone' | 'moved' {

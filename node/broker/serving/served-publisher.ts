@@ -6,6 +6,7 @@
 import { RunMap } from '../../../proto/base/run-map.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Carrier } from '../calls/carrier.ts';
+import type { Leadership } from '../leadership/leadership.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts';
 
 /**
@@ -14,28 +15,63 @@ import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts'
  */
 const REPEATED_BEHIND_MAX = 131_072;
 
+/** The node whose clients publish. */
+export interface PublishingNode {
+  readonly nodeId: string;
+  /** The id that all clients of the node's process share in replicated logs (rule 21). */
+  readonly publisherId: number;
+  readonly carrier: Carrier | null;
+}
+
 export class ServedPublisher implements PublishSink {
   readonly queue: Queue;
-  lastSequence: number;
+  private lastSequence: number;
   /** Sequences that the queue has not answered yet. The values are not used. */
-  readonly pending = new RunMap();
+  private readonly pending = new RunMap();
   /**
    * False if the first publish that this object saw was a repetition. The history may then be incomplete, because this
    * node may have accepted earlier publishes before a restart.
    */
-  readonly isKnownWhole: boolean;
+  private readonly isKnownWhole: boolean;
   /** The outcomes of refused publishes, by sequence. If an answer is lost, the repeated publish must be refused too. */
   private readonly refused = new Map<number, PublishOutcome>();
-  private readonly carrier: () => Carrier | null;
+  private readonly node: PublishingNode;
   private isFlowOpen = true;
   /** The sequence of the running `publish` call until it is answered; otherwise 0. */
   private current = 0;
 
-  constructor(carrier: () => Carrier | null, queue: Queue, lastSequence: number, isKnownWhole: boolean) {
-    this.carrier = carrier;
+  constructor(node: PublishingNode, queue: Queue, lastSequence: number, isKnownWhole: boolean) {
+    this.node = node;
     this.queue = queue;
     this.lastSequence = lastSequence;
     this.isKnownWhole = isKnownWhole;
+  }
+
+  /**
+   * Returns whether the queue must get this publish. A repetition is answered here instead. Hot path.
+   * @param leadership null for a queue without replicas. A replicated log also knows the publishes to former leaders,
+   * by the publisher id and sequence that are set here
+   */
+  admit(message: Message, sequence: number, isRepeated: boolean, leadership: Leadership | null): boolean {
+    if (sequence <= this.lastSequence) {
+      if (!this.pending.has(sequence)) this.answer(sequence, this.refused.get(sequence) ?? PublishOutcome.accepted);
+      return false;
+    }
+    this.lastSequence = sequence;
+    // The queue detects repetitions of an idempotent message by the message's own publisher id.
+    if (leadership !== null && !message.isIdempotent) {
+      const { publisherId } = this.node;
+      if (isRepeated && leadership.hasTaken(publisherId, sequence)) {
+        this.answer(sequence, PublishOutcome.accepted);
+        return false;
+      }
+      message.publisherId = publisherId;
+      message.sequence = sequence;
+    }
+    // This node may have accepted the publish before a restart, so the message is marked as redelivered (rule 22).
+    if (isRepeated && !this.isKnownWhole && leadership?.mayBeSecond(this.node.nodeId, message) !== false)
+      message.isRepeated = true;
+    return true;
   }
 
   /**
@@ -58,9 +94,10 @@ export class ServedPublisher implements PublishSink {
     this.answer(sequence, outcome);
   }
 
-  /** Repeats the answer to a publish. */
-  answerAgain(sequence: number): void {
-    this.answer(sequence, this.refused.get(sequence) ?? PublishOutcome.accepted);
+  /** Rejects a malformed publish, unless the queue has an earlier attempt and will answer that. */
+  reject(sequence: number): void {
+    if (this.pending.has(sequence)) return;
+    this.onPublished(this.queue, sequence, PublishOutcome.rejected);
   }
 
   private noteRefused(sequence: number, outcome: PublishOutcome): void {
@@ -72,17 +109,17 @@ export class ServedPublisher implements PublishSink {
   }
 
   /** Sends an answer. Without a link it is dropped, and the other node repeats the publish. */
-  answer(sequence: number, outcome: PublishOutcome): void {
-    this.carrier()?.pathOf(this.queue.id).outcomes.onPublished(this.queue.id, outcome, sequence, 1);
+  private answer(sequence: number, outcome: PublishOutcome): void {
+    this.node.carrier?.pathOf(this.queue.id).outcomes.onPublished(this.queue.id, outcome, sequence, 1);
   }
 
   onFlow(queue: Queue, isOpen: boolean): void {
     this.isFlowOpen = isOpen;
-    this.carrier()?.pathOf(this.queue.id).answers.onFlow(queue.id, isOpen);
+    this.node.carrier?.pathOf(this.queue.id).answers.onFlow(queue.id, isOpen);
   }
 
   /** Tells the other node again, on a new link, that its publishers must pause. */
   onResumed(): void {
-    if (!this.isFlowOpen) this.carrier()?.pathOf(this.queue.id).answers.onFlow(this.queue.id, false);
+    if (!this.isFlowOpen) this.node.carrier?.pathOf(this.queue.id).answers.onFlow(this.queue.id, false);
   }
 }

@@ -5,6 +5,7 @@ import type { PlantedFault } from './fault.ts';
 
 const QUEUE = 'node/broker/proxy/queue-client.js';
 const SERVED = 'node/broker/serving/served-peer.js';
+const SERVED_PUBLISHER = 'node/broker/serving/served-publisher.js';
 
 export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
@@ -58,7 +59,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a publish that is in the log is not appended again (rule 20)',
-    file: SERVED,
+    file: SERVED_PUBLISHER,
     from: 'if (isRepeated && leadership.hasTaken(publisherId, sequence))',
     to: 'if (false)',
     by: { test: 'broker/peers/served-repeats.test.js' },
@@ -72,7 +73,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'messages that a former leader may have delivered are marked (rules 8 and 22)',
-    file: SERVED,
+    file: SERVED_PUBLISHER,
     from: 'message.isRepeated = true;',
     to: ';',
     by: { lives: 'brokers' },
@@ -114,8 +115,8 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a repeated publish is confirmed when the first one is committed (rule 20)',
-    file: SERVED,
-    from: 'if (!publisher.pending.has(sequence))',
+    file: SERVED_PUBLISHER,
+    from: 'if (!this.pending.has(sequence))',
     to: 'if (true)',
     by: { test: 'broker/peers/served-repeats.test.js' },
   },
