@@ -1,12 +1,32 @@
 /**
- * The holders of one client node, indexed by their id on that node and by queue. The second index keeps work on one
- * queue fast if the node has consumers on thousands of queues.
+ * The holders of one client node: creates and releases them, and compares them with what the node reports on a new link.
+ *
+ * They are indexed by their id on that node and by queue. The second index keeps work on one queue fast if the node has
+ * consumers on thousands of queues.
+ *
+ * Source: replication rules 34 and 35.
  */
-import type { ServedHolder } from './served-holder.ts';
+import type { HeldMessage } from '../../../proto/peer/queue-frames.ts';
+import type { Leadership } from '../leadership/leadership.ts';
+import type { LiveQueue } from '../queue/live-queue.ts';
+import { type HolderId, type ReleaseCause, SettleOutcome } from '../queue/queue.ts';
+import { type ServedClients, ServedHolder } from './served-holder.ts';
+
+/** The node whose clients hold messages. */
+export interface HoldingNode extends ServedClients {
+  /** Returns the replicated queue if this node leads it, and the other node knows its epoch. */
+  leading(queueId: number): Leadership | null;
+  nextHolderId(): HolderId;
+}
 
 export class ServedHolders {
+  private readonly node: HoldingNode;
   private readonly byRemoteId = new Map<number, ServedHolder>();
   private readonly byQueue = new Map<number, Set<ServedHolder>>();
+
+  constructor(node: HoldingNode) {
+    this.node = node;
+  }
 
   get size(): number {
     return this.byRemoteId.size;
@@ -24,15 +44,63 @@ export class ServedHolders {
     return this.byQueue.get(queueId) ?? [];
   }
 
-  /** Adds a holder. The caller must first remove one with the same id. */
-  add(holder: ServedHolder): void {
-    this.byRemoteId.set(holder.remoteId, holder);
-    const others = this.byQueue.get(holder.queue.id);
-    if (others === undefined) this.byQueue.set(holder.queue.id, new Set([holder]));
+  /** Returns the holder with this id, and creates it if necessary. A holder of another queue is released first. */
+  open(remoteId: number, queue: LiveQueue): ServedHolder {
+    const known = this.byRemoteId.get(remoteId);
+    if (known !== undefined && known.queue === queue) return known;
+    if (known !== undefined) this.drop(known);
+    const holder = new ServedHolder(this.node, remoteId, this.node.nextHolderId(), queue);
+    this.byRemoteId.set(remoteId, holder);
+    const others = this.byQueue.get(queue.id);
+    if (others === undefined) this.byQueue.set(queue.id, new Set([holder]));
     else others.add(holder);
+    return holder;
   }
 
-  remove(holder: ServedHolder): void {
+  /** Makes the holder's messages in the queue match those that its client has. */
+  compareHeld(holder: ServedHolder, named: readonly HeldMessage[], isComplete: boolean): void {
+    const leadership = this.node.leading(holder.queue.id);
+    const held = leadership?.withoutLost(named) ?? named;
+    if (leadership === null || leadership.isOpen) holder.keepOnly(held, isComplete);
+    else if (leadership.claim(holder.localId, held)) holder.claimed(held);
+    else {
+      // The holder's earlier claim is still being looked up in the log. The messages that the client lacks can be
+      // requeued only after that.
+      const others = holder.forgetOthers(held);
+      leadership.whenOpen(() => holder.giveBack(others, SettleOutcome.restore));
+    }
+  }
+
+  /** Lets the holders continue that the node has reported on its new link, and releases the others. */
+  resume(holders: Iterable<ServedHolder>): void {
+    for (const holder of [...holders]) {
+      if (holder.isAttached) holder.updateFlow();
+      else this.drop(holder);
+    }
+  }
+
+  /** Releases a holder. Its queue requeues the messages. */
+  drop(holder: ServedHolder, cause: ReleaseCause = 'spared'): void {
+    const { queue, localId } = holder;
+    this.remove(holder);
+    queue.release(localId, cause);
+    const leadership = this.node.leading(queue.id);
+    if (leadership === null || leadership.isOpen || leadership.claim(localId, [])) return;
+    leadership.whenOpen(() => queue.release(localId, cause)); // for the messages that the running lookup assigns to it
+  }
+
+  dropAll(): void {
+    for (const holder of [...this.all()]) this.drop(holder);
+  }
+
+  /** Removes the holders of a queue without releasing their messages. Returns their local ids. */
+  forget(queueId: number): HolderId[] {
+    const holders = [...this.ofQueue(queueId)];
+    for (const holder of holders) this.remove(holder);
+    return holders.map(({ localId }) => localId);
+  }
+
+  private remove(holder: ServedHolder): void {
     holder.window.release();
     this.byRemoteId.delete(holder.remoteId);
     const others = this.byQueue.get(holder.queue.id);

@@ -43,8 +43,8 @@ import {
 } from '../queue/queue.ts';
 import { isUpstream } from '../stream/questions.ts';
 import { LinkAsker } from './link-asker.ts';
-import { placed, type ServedClients, ServedHolder } from './served-holder.ts';
-import { ServedHolders } from './served-holders.ts';
+import { placed } from './served-holder.ts';
+import { type HoldingNode, ServedHolders } from './served-holders.ts';
 import { type PublishingNode, ServedPublisher } from './served-publisher.ts';
 import { putQuestion, settleOutcomeOf, streamQuestionOf, subscribeRequestOf } from './served-requests.ts';
 import { SettleAnswers } from './settle-answers.ts';
@@ -64,7 +64,7 @@ export interface ServedPeerContext {
   hasFeature(name: FeatureName): boolean;
 }
 
-export class ServedPeer implements QueueRequestHandler, ServedClients, PublishingNode, DeadlineItem {
+export class ServedPeer implements QueueRequestHandler, HoldingNode, PublishingNode, DeadlineItem {
   deadlineIndex = -1;
   deadlineAtMs = Number.POSITIVE_INFINITY;
   readonly nodeId: string;
@@ -76,7 +76,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, Publishin
   /** Null until the broker serves. */
   private readonly context: () => ServedPeerContext | null;
   private readonly publishers = new Map<number, ServedPublisher>();
-  private readonly holders = new ServedHolders();
+  private readonly holders = new ServedHolders(this);
   private readonly settles = new Map<number, SettleAnswers>();
   private isKeeping: boolean;
   private lastReply = 0;
@@ -140,14 +140,14 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, Publishin
     this.settles.clear();
     this.context()?.leaderships.forgetAsker(this);
     this.context()?.deadlines.set(this, Number.POSITIVE_INFINITY);
-    for (const holder of [...this.holders.all()]) this.drop(holder);
+    this.holders.dropAll();
     this.publishers.clear();
   }
 
   /** Called when the node is down but may return. Only holders whose work moves to another node are released. */
   onSilent(): void {
     for (const holder of [...this.holders.all()])
-      if (isTakenOver(holder.queue.definition, holder.user)) this.drop(holder);
+      if (isTakenOver(holder.queue.definition, holder.user)) this.holders.drop(holder);
     // A stream must see that repeated offsets are late, because another reader may have stored newer ones.
     for (const [id, { queue }] of this.publishers) if (queue.definition.type === 'stream') this.publishers.delete(id);
   }
@@ -159,7 +159,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, Publishin
 
   /** Ends the grace period. Sequence numbers are kept, because the node may still repeat publishes. */
   advance(): void {
-    for (const holder of [...this.holders.all()]) this.drop(holder);
+    this.holders.dropAll();
   }
 
   /** Pauses or resumes all consumers, according to the room on the link. */
@@ -176,9 +176,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, Publishin
 
   /** Returns their local ids. */
   forgetHolders(queueId: number): HolderId[] {
-    const holders = [...this.holders.ofQueue(queueId)];
-    for (const holder of holders) this.holders.remove(holder);
-    return holders.map(({ localId }) => localId);
+    return this.holders.forget(queueId);
   }
 
   reply(queueId: number, request: number, reply: QueueReply): void {
@@ -228,12 +226,12 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, Publishin
       this.reply(fields.queueId, fields.request, { type: queue });
       return;
     }
-    const holder = this.holderFor(fields.holder, queue);
+    const holder = this.holders.open(fields.holder, queue);
     holder.isAttached = true;
     holder.isFlowOpen = fields.isFlowOpen;
     holder.isAutoAck = fields.isAutoAck;
     holder.window.release(); // checkpoints may have been lost with a link
-    this.compareHeld(holder, fields.held, fields.isComplete);
+    this.holders.compareHeld(holder, fields.held, fields.isComplete);
     if (holder.isSubscribed) {
       holder.resetCredit(fields.hasCredit);
       holder.updateFlow();
@@ -247,30 +245,15 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, Publishin
     const queue = this.find(queueId);
     let holder = this.holders.get(holderId);
     if (holder === undefined && typeof queue !== 'string' && this.leading(queueId)?.isOpen === false) {
-      holder = this.holderFor(holderId, queue);
+      holder = this.holders.open(holderId, queue);
     }
     if (holder === undefined || holder.queue !== queue) return; // the holder has no deliveries left
     holder.isAttached = true;
     holder.endSubscription(); // the client has no subscription, or its node would have sent `subscribe`
-    this.compareHeld(holder, held, isComplete);
+    this.holders.compareHeld(holder, held, isComplete);
   }
 
-  /** Makes the holder's messages in the queue match those that its client has. */
-  private compareHeld(holder: ServedHolder, named: readonly HeldMessage[], isComplete: boolean): void {
-    const leadership = this.leading(holder.queue.id);
-    const held = leadership?.withoutLost(named) ?? named;
-    if (leadership === null || leadership.isOpen) holder.keepOnly(held, isComplete);
-    else if (leadership.claim(holder.localId, held)) holder.claimed(held);
-    else {
-      // The holder's earlier claim is still being looked up in the log. The messages that the client lacks can be
-      // requeued only after that.
-      const others = holder.forgetOthers(held);
-      leadership.whenOpen(() => holder.giveBack(others, SettleOutcome.restore));
-    }
-  }
-
-  /** Returns the replicated queue if this node leads it, and the other node knows its epoch. */
-  private leading(queueId: number): Leadership | null {
+  leading(queueId: number): Leadership | null {
     this.lastQueueId = queueId;
     const leadership = this.context()?.leaderships.find(queueId);
     return leadership?.clientNodes.has(this) === true ? leadership : null;
@@ -325,7 +308,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, Publishin
       this.reply(queueId, request, { type: queue });
       return;
     }
-    const holder = this.holderFor(holderId, queue);
+    const holder = this.holders.open(holderId, queue);
     holder.isAutoAck = isAutoAck;
     queue.get(holder.localId, isAutoAck, holder, request);
   }
@@ -380,7 +363,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, Publishin
       return;
     }
     holder?.returnKept();
-    if (holder !== undefined) this.drop(holder, cause);
+    if (holder !== undefined) this.holders.drop(holder, cause);
     this.leading(queueId)?.output.hurry(); // a client that has closed its channel expects its acks to be safe
   }
 
@@ -419,21 +402,14 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, Publishin
    */
   private onResumed(queueId: number): void {
     if (queueId !== 0) {
-      this.resume(this.holders.ofQueue(queueId));
+      this.holders.resume(this.holders.ofQueue(queueId));
       this.publishers.get(queueId)?.onResumed();
       this.leading(queueId)?.onResumed(this.nodeId);
       return;
     }
     const isAlone = (id: number): boolean => this.leading(id) === null;
-    this.resume([...this.holders.all()].filter((holder) => isAlone(holder.queue.id)));
+    this.holders.resume([...this.holders.all()].filter((holder) => isAlone(holder.queue.id)));
     for (const [id, publisher] of this.publishers) if (isAlone(id)) publisher.onResumed();
-  }
-
-  private resume(holders: Iterable<ServedHolder>): void {
-    for (const holder of [...holders]) {
-      if (holder.isAttached) holder.updateFlow();
-      else this.drop(holder);
-    }
   }
 
   /**
@@ -456,7 +432,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, Publishin
   onRefused({ queueId, request, holder: holderId, sequence, count }: RefusedCall, refusal: Refusal): void {
     for (let i = 0; i < count; i++) this.rejectPublish(queueId, sequence + i);
     const holder = this.holders.get(holderId);
-    if (holder !== undefined) this.drop(holder);
+    if (holder !== undefined) this.holders.drop(holder);
     if (request !== 0) this.reply(queueId, request, { type: 'refused', refusal });
     else holder?.onCancelled(holder.localId, 'unavailable');
   }
@@ -482,27 +458,9 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, Publishin
     return queue.isLed ? queue : 'moved';
   }
 
-  private holderFor(remoteId: number, queue: LiveQueue): ServedHolder {
-    const known = this.holders.get(remoteId);
-    if (known !== undefined && known.queue === queue) return known;
-    if (known !== undefined) this.drop(known);
-    const holder = new ServedHolder(this, remoteId, this.nextHolderId(), queue);
-    this.holders.add(holder);
-    return holder;
-  }
-
-  private nextHolderId(): HolderId {
+  nextHolderId(): HolderId {
     const context = this.context();
     invariant(context !== null, 'a queue was found');
     return context.nextHolderId();
-  }
-
-  private drop(holder: ServedHolder, cause: ReleaseCause = 'spared'): void {
-    const { queue, localId } = holder;
-    this.holders.remove(holder);
-    queue.release(localId, cause);
-    const leadership = this.leading(queue.id);
-    if (leadership === null || leadership.isOpen || leadership.claim(localId, [])) return;
-    leadership.whenOpen(() => queue.release(localId, cause)); // for the messages that the running lookup assigns to it
   }
 }

@@ -94,7 +94,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'deliveries that a broken link has lost return to the queue (rule 35)',
-    file: SERVED,
+    file: 'node/broker/serving/served-holders.js',
     from: 'holder.keepOnly(held, isComplete);',
     to: ';',
     by: { test: 'broker/peers/queue-client.test.js' },
