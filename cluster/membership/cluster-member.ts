@@ -16,8 +16,7 @@ import { type DiskStart, formerDiskText, isOlderCopy, lostWritesText, olderCopyT
 import { hasFeature } from '../metadata/features.ts';
 import { CLUSTER_KEY } from '../metadata/keys.ts';
 import type { PeerIdentity, PeerNetwork } from '../peer-network.ts';
-import { MetadataDriver } from '../raft-driver/metadata-driver.ts';
-import type { MetadataDriverEvents } from '../raft-driver/metadata-driver-options.ts';
+import { MetadataDriver, type MetadataDriverEvents } from '../raft-driver/metadata-driver.ts';
 import { MissingVoters, type VotersEvents } from '../raft-driver/missing-voters.ts';
 import type { Founding } from '../raft-driver/registration.ts';
 import { StartRefused } from '../raft-driver/start-refused.ts';

@@ -38,20 +38,12 @@ import {
   type PeerListener,
   type PeerNetwork,
 } from '../peer-network.ts';
+import type { Membership } from '../raft/raft-log.ts';
 import type { MetadataDriver } from '../raft-driver/metadata-driver.ts';
 import { REST_TICKS, TICK_MS } from '../time/pace.ts';
 import { CatchUp } from './catch-up.ts';
 import type { Health } from './health.ts';
-import { NodeStates } from './node-states.ts';
-import {
-  appliedBy,
-  type Beat,
-  isAnyPairMajority,
-  type Peer,
-  type ReceivedBeat,
-  setIncarnation,
-  unknownPeer,
-} from './peer-signs.ts';
+import { type NodeSigns, NodeStates } from './node-states.ts';
 import { Witnesses } from './witnesses.ts';
 
 /** Ticks (50 ms each) between two `alive` messages, and between two heartbeats that confirm themselves. */
@@ -62,6 +54,33 @@ const NEAR_MS = 25;
 const CALM_SILENCE_MS = (REST_TICKS + 1) * TICK_MS;
 /** Number of remembered heartbeats, and of remembered `alive` messages. They cover a few seconds. */
 const REMEMBERED = 64;
+
+/** What is known about another node. All times here and in `Beat` are those of this node's monotonic clock. */
+interface Peer extends NodeSigns {
+  appliedIndex: number;
+  aliveNumber: number;
+  aliveAtMs: number;
+  answeredNumber: number;
+  roundTripMs: number;
+  /** The heartbeat that the controller repeats when it is confirmed, and a newer `alive` than `heardNumber` is here. */
+  repeat: Pick<HeartbeatFrame, 'number' | 'heardNumber' | 'firstSent'> | null;
+}
+
+interface Beat {
+  readonly term: number;
+  readonly number: number;
+  /**
+   * The start of the lease that this heartbeat grants. On a member, it is the time of the acknowledged `alive`. On the
+   * controller, it is the time of the heartbeat.
+   */
+  readonly sinceMs: number;
+  readonly index: number;
+}
+
+interface ReceivedBeat extends Pick<Beat, 'term' | 'number'> {
+  readonly nodeId: string;
+  readonly link: number;
+}
 
 export class Liveness implements PeerListener, FrameHandler, Flushable {
   readonly turnStage = TurnStage.confirms; // after the commands of this turn were applied
@@ -488,4 +507,45 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     }
     return peer;
   }
+}
+
+function unknownPeer(): Peer {
+  return {
+    heardAtMs: Number.NEGATIVE_INFINITY,
+    reportedAtMs: Number.NEGATIVE_INFINITY,
+    linkedAtMs: Number.NEGATIVE_INFINITY,
+    refusedAtMs: -1,
+    isPortClosed: false,
+    heardNodes: null,
+    incarnation: 0,
+    appliedIndex: 0,
+    aliveNumber: 0,
+    aliveAtMs: 0,
+    answeredNumber: 0,
+    roundTripMs: 0,
+    repeat: null,
+    isProposing: false,
+    endedIncarnation: 0,
+  };
+}
+
+function setIncarnation(peer: Peer, incarnation: number): void {
+  if (incarnation === peer.incarnation) return;
+  peer.incarnation = incarnation;
+  peer.appliedIndex = 0;
+  peer.aliveNumber = 0;
+  peer.repeat = null;
+}
+
+function appliedBy(peers: ReadonlyMap<string, Peer>): HeartbeatFrame['applied'] {
+  const applied: { nodeId: string; incarnation: number; appliedIndex: number }[] = [];
+  for (const [nodeId, { incarnation, appliedIndex }] of peers) {
+    if (appliedIndex > 0) applied.push({ nodeId, incarnation, appliedIndex });
+  }
+  return applied;
+}
+
+/** Returns whether the controller and any other member include a majority of the voters. */
+function isAnyPairMajority({ voters, learners }: Membership): boolean {
+  return voters.length <= (learners.length === 0 ? 3 : 1);
 }

@@ -13,9 +13,12 @@
  * A fault of the store stops the node (`onFatal`). A full disk only refuses changes until there is space
  * again.
  */
+import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { ProposalFrame, ProposalRefusedFrame } from '../../proto/peer/member-frames.ts';
+import type { RaftStore } from '../../storage/raft/raft-store-api.ts';
 import type { Command, CommandReply } from '../metadata/commands.ts';
+import type { NodeDefinition } from '../metadata/definitions.ts';
 import { type DiskStart, lostWritesText, otherHistoryText } from '../metadata/disk-starts.ts';
 import { nodeNameOf } from '../metadata/node-names.ts';
 import { decodeSnapshot, encodeSnapshot, stateFromRows } from '../metadata/snapshot.ts';
@@ -37,14 +40,15 @@ import {
 import type { MembershipChange } from '../raft/membership.ts';
 import { MessageType } from '../raft/port.ts';
 import { foundingEntry } from '../raft/port-conversion.ts';
+import type { RaftLogLine } from '../raft/port-logger.ts';
 import { RaftGroup } from '../raft/raft-group.ts';
 import type { ElectionHurry, RaftMessage, RaftStatus, ReceivedSnapshot } from '../raft/raft-group-api.ts';
 import { RaftLog } from '../raft/raft-log.ts';
-import { TICK_MS } from '../time/pace.ts';
+import { type Pace, TICK_MS } from '../time/pace.ts';
+import type { Timers } from '../time/timers.ts';
 import { AppliedWatch } from './applied-watch.ts';
 import { indexToCompact } from './log-compaction.ts';
 import { MetadataApplier } from './metadata-applier.ts';
-import type { MetadataDriverOptions } from './metadata-driver-options.ts';
 import { whyNoMajority } from './missing-voters.ts';
 import { ProposalIntake } from './proposal-intake.ts';
 import { COMMAND_CHARS_MAX, type ProposalRoute, type ProposalSink, Proposals } from './proposals.ts';
@@ -57,6 +61,35 @@ import { VoteGuard } from './vote-guard.ts';
 export { TICK_MS } from '../time/pace.ts';
 export { COMMAND_CHARS_MAX } from './proposals.ts';
 export type { Founding } from './registration.ts';
+
+export interface MetadataDriverEvents {
+  /** Called when the node must stop, at most once. */
+  onFatal(error: Error): void;
+  onLeader(leader: string | null, term: number): void;
+  /** Called with a message for a peer if there is no network. */
+  onMessage(message: RaftMessage): void;
+  log(line: RaftLogLine): void;
+}
+
+export interface MetadataDriverOptions {
+  /** This node. Its `incarnation` is higher than at any earlier start. */
+  readonly node: NodeDefinition;
+  /** The initial contents of the cluster if the store is new. Null: this node waits to be admitted to a cluster. */
+  readonly founding: Founding | null;
+  /** True if a start of this node must not raise the feature level of an existing cluster. */
+  readonly holdsFeatures?: boolean;
+  /** Owned by the caller, which closes it after `stop`. */
+  readonly store: RaftStore;
+  readonly turn: TurnQueue;
+  readonly timers: Timers;
+  /** Present if `timers` can rest. */
+  readonly pace?: Pick<Pace, 'passedTicks' | 'wake'>;
+  /** 0 <= x < 1. */
+  readonly random: () => number;
+  readonly events: MetadataDriverEvents;
+  /** The network to the other nodes. Absent if this node will never have other nodes. */
+  readonly network?: PeerNetwork;
+}
 
 type DriverState = 'new' | 'starting' | 'running' | 'stopped';
 

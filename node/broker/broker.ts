@@ -159,7 +159,6 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   private readonly deadlines: DeadlineHeap;
   private readonly stalled: StalledQueues;
   private readonly session: SessionContext;
-  /** Null on a single node. */
   /** Creates and ends the replicated queues that this node leads. Null on a single node. */
   readonly leaderships: Leaderships | null;
   private lastHolder = 0;

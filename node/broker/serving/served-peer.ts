@@ -38,11 +38,11 @@ import {
   PublishOutcome,
   type Queue,
   type QueueReply,
+  type QueueReplySink,
   type ReleaseCause,
   SettleOutcome,
 } from '../queue/queue.ts';
 import { isUpstream } from '../stream/questions.ts';
-import { LinkAsker } from './link-asker.ts';
 import { placed } from './served-holder.ts';
 import { type HoldingNode, ServedHolders } from './served-holders.ts';
 import { type PublishingNode, ServedPublisher } from './served-publisher.ts';
@@ -462,5 +462,23 @@ export class ServedPeer implements QueueRequestHandler, HoldingNode, PublishingN
     const context = this.context();
     invariant(context !== null, 'a queue was found');
     return context.nextHolderId();
+  }
+}
+
+/**
+ * The sink for the requests of one link. Pending requests are dropped when the link ends, because the other node
+ * repeats them on the next link. If they were kept, an old purge could run after its repetition was answered, and
+ * remove newer messages.
+ */
+class LinkAsker implements QueueReplySink {
+  isAway = false;
+  private readonly peer: ServedPeer;
+
+  constructor(peer: ServedPeer) {
+    this.peer = peer;
+  }
+
+  onQueueReply(queue: Queue, request: number, reply: QueueReply): void {
+    if (!this.isAway) this.peer.reply(queue.id, request, reply);
   }
 }
