@@ -4,7 +4,7 @@
  *
  * The object outlives a link, but not the other node's process. Without a link, deliveries pause and holders keep
  * their messages for a grace period. On the next link, the node reports which messages its clients have, and the other
- * messages are requeued. Sequence numbers ensure that a repeated publish is accepted once. While a replicated queue is
+ * messages are requeued. A repeated publish is accepted once (served-publisher.ts). While a replicated queue is
  * opening (Leadership), all requests except publishes and subscriptions wait.
  *
  * Source: docs/internals/replication.md, the client's node; replication rules 20 to 22, 34, 35.
@@ -38,14 +38,14 @@ import {
   PublishOutcome,
   type Queue,
   type QueueReply,
+  type QueueReplySink,
   type ReleaseCause,
   SettleOutcome,
 } from '../queue/queue.ts';
 import { isUpstream } from '../stream/questions.ts';
-import { LinkAsker } from './link-asker.ts';
-import { placed, type ServedClients, ServedHolder } from './served-holder.ts';
-import { ServedHolders } from './served-holders.ts';
-import { ServedPublisher } from './served-publisher.ts';
+import { placed } from './served-holder.ts';
+import { type HoldingNode, ServedHolders } from './served-holders.ts';
+import { type PublishingNode, ServedPublisher } from './served-publisher.ts';
 import { putQuestion, settleOutcomeOf, streamQuestionOf, subscribeRequestOf } from './served-requests.ts';
 import { SettleAnswers } from './settle-answers.ts';
 
@@ -64,7 +64,7 @@ export interface ServedPeerContext {
   hasFeature(name: FeatureName): boolean;
 }
 
-export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineItem {
+export class ServedPeer implements QueueRequestHandler, HoldingNode, PublishingNode, DeadlineItem {
   deadlineIndex = -1;
   deadlineAtMs = Number.POSITIVE_INFINITY;
   readonly nodeId: string;
@@ -76,7 +76,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   /** Null until the broker serves. */
   private readonly context: () => ServedPeerContext | null;
   private readonly publishers = new Map<number, ServedPublisher>();
-  private readonly holders = new ServedHolders();
+  private readonly holders = new ServedHolders(this);
   private readonly settles = new Map<number, SettleAnswers>();
   private isKeeping: boolean;
   private lastReply = 0;
@@ -96,7 +96,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     return this.holders.size;
   }
 
-  private get publisherId(): number {
+  get publisherId(): number {
     this.knownPublisherId ||= this.context()!.publisherIdOf(this.nodeId, this.incarnation);
     return this.knownPublisherId;
   }
@@ -140,14 +140,14 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     this.settles.clear();
     this.context()?.leaderships.forgetAsker(this);
     this.context()?.deadlines.set(this, Number.POSITIVE_INFINITY);
-    for (const holder of [...this.holders.all()]) this.drop(holder);
+    this.holders.dropAll();
     this.publishers.clear();
   }
 
   /** Called when the node is down but may return. Only holders whose work moves to another node are released. */
   onSilent(): void {
     for (const holder of [...this.holders.all()])
-      if (isTakenOver(holder.queue.definition, holder.user)) this.drop(holder);
+      if (isTakenOver(holder.queue.definition, holder.user)) this.holders.drop(holder);
     // A stream must see that repeated offsets are late, because another reader may have stored newer ones.
     for (const [id, { queue }] of this.publishers) if (queue.definition.type === 'stream') this.publishers.delete(id);
   }
@@ -159,7 +159,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
 
   /** Ends the grace period. Sequence numbers are kept, because the node may still repeat publishes. */
   advance(): void {
-    for (const holder of [...this.holders.all()]) this.drop(holder);
+    this.holders.dropAll();
   }
 
   /** Pauses or resumes all consumers, according to the room on the link. */
@@ -176,9 +176,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
 
   /** Returns their local ids. */
   forgetHolders(queueId: number): HolderId[] {
-    const holders = [...this.holders.ofQueue(queueId)];
-    for (const holder of holders) this.holders.remove(holder);
-    return holders.map(({ localId }) => localId);
+    return this.holders.forget(queueId);
   }
 
   reply(queueId: number, request: number, reply: QueueReply): void {
@@ -211,41 +209,15 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
       return;
     }
     const publisher = this.publishers.get(queueId) ?? this.addPublisher(queue, sequence, isRepeated);
-    if (sequence <= publisher.lastSequence) {
-      if (!publisher.pending.has(sequence)) publisher.answerAgain(sequence);
-      return;
-    }
-    publisher.lastSequence = sequence;
-    if (this.isInLog(queueId, sequence, isRepeated, message)) {
-      publisher.answer(sequence, PublishOutcome.accepted);
-      return;
-    }
-    // This node may have accepted the publish before a restart, so the message is marked as redelivered (rule 22).
-    if (isRepeated && !publisher.isKnownWhole && this.leading(queueId)?.mayBeSecond(this.nodeId, message) !== false)
-      message.isRepeated = true;
-    publisher.publish(queue, message, sequence);
+    const leadership = this.context()!.leaderships.find(queueId);
+    if (publisher.admit(message, sequence, isRepeated, leadership)) publisher.publish(queue, message, sequence);
   }
 
   private addPublisher(queue: LiveQueue, firstSequence: number, isRepeated: boolean): ServedPublisher {
-    const publisher = new ServedPublisher(this.currentCarrier, queue, firstSequence - 1, !isRepeated);
+    const publisher = new ServedPublisher(this, queue, firstSequence - 1, !isRepeated);
     this.publishers.set(queue.id, publisher);
     if (isRepeated) this.leading(queue.id)?.onRepeating(this.nodeId, this.publisherId);
     return publisher;
-  }
-
-  /**
-   * Returns whether a replicated log already has the publish (rule 20). For a new publish to such a log, also sets the
-   * message's publisher id and sequence.
-   */
-  private isInLog(queueId: number, sequence: number, isRepeated: boolean, message: Message): boolean {
-    if (message.isIdempotent) return false; // the queue detects repetitions by the message's own publisher id
-    const leadership = this.context()?.leaderships.find(queueId) ?? null;
-    if (leadership === null) return false;
-    const { publisherId } = this;
-    if (isRepeated && leadership.hasTaken(publisherId, sequence)) return true;
-    message.publisherId = publisherId;
-    message.sequence = sequence;
-    return false;
   }
 
   onSubscribe(fields: SubscribeFields): void {
@@ -254,12 +226,12 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
       this.reply(fields.queueId, fields.request, { type: queue });
       return;
     }
-    const holder = this.holderFor(fields.holder, queue);
+    const holder = this.holders.open(fields.holder, queue);
     holder.isAttached = true;
     holder.isFlowOpen = fields.isFlowOpen;
     holder.isAutoAck = fields.isAutoAck;
     holder.window.release(); // checkpoints may have been lost with a link
-    this.compareHeld(holder, fields.held, fields.isComplete);
+    this.holders.compareHeld(holder, fields.held, fields.isComplete);
     if (holder.isSubscribed) {
       holder.resetCredit(fields.hasCredit);
       holder.updateFlow();
@@ -273,30 +245,15 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     const queue = this.find(queueId);
     let holder = this.holders.get(holderId);
     if (holder === undefined && typeof queue !== 'string' && this.leading(queueId)?.isOpen === false) {
-      holder = this.holderFor(holderId, queue);
+      holder = this.holders.open(holderId, queue);
     }
     if (holder === undefined || holder.queue !== queue) return; // the holder has no deliveries left
     holder.isAttached = true;
     holder.endSubscription(); // the client has no subscription, or its node would have sent `subscribe`
-    this.compareHeld(holder, held, isComplete);
+    this.holders.compareHeld(holder, held, isComplete);
   }
 
-  /** Makes the holder's messages in the queue match those that its client has. */
-  private compareHeld(holder: ServedHolder, named: readonly HeldMessage[], isComplete: boolean): void {
-    const leadership = this.leading(holder.queue.id);
-    const held = leadership?.withoutLost(named) ?? named;
-    if (leadership === null || leadership.isOpen) holder.keepOnly(held, isComplete);
-    else if (leadership.claim(holder.localId, held)) holder.claimed(held);
-    else {
-      // The holder's earlier claim is still being looked up in the log. The messages that the client lacks can be
-      // requeued only after that.
-      const others = holder.forgetOthers(held);
-      leadership.whenOpen(() => holder.giveBack(others, SettleOutcome.restore));
-    }
-  }
-
-  /** Returns the replicated queue if this node leads it, and the other node knows its epoch. */
-  private leading(queueId: number): Leadership | null {
+  leading(queueId: number): Leadership | null {
     this.lastQueueId = queueId;
     const leadership = this.context()?.leaderships.find(queueId);
     return leadership?.clientNodes.has(this) === true ? leadership : null;
@@ -351,7 +308,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
       this.reply(queueId, request, { type: queue });
       return;
     }
-    const holder = this.holderFor(holderId, queue);
+    const holder = this.holders.open(holderId, queue);
     holder.isAutoAck = isAutoAck;
     queue.get(holder.localId, isAutoAck, holder, request);
   }
@@ -407,7 +364,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     }
     const isFinished = cause === 'closed' && wasIdle && holder?.held.size === 0;
     holder?.returnKept();
-    if (holder !== undefined) this.drop(holder, cause);
+    if (holder !== undefined) this.holders.drop(holder, cause);
     // A client that has closed its channel expects its acks to be safe. A finished holder's channel is still open.
     if (!isFinished) this.leading(queueId)?.output.hurry();
   }
@@ -447,21 +404,14 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
    */
   private onResumed(queueId: number): void {
     if (queueId !== 0) {
-      this.resume(this.holders.ofQueue(queueId));
+      this.holders.resume(this.holders.ofQueue(queueId));
       this.publishers.get(queueId)?.onResumed();
       this.leading(queueId)?.onResumed(this.nodeId);
       return;
     }
     const isAlone = (id: number): boolean => this.leading(id) === null;
-    this.resume([...this.holders.all()].filter((holder) => isAlone(holder.queue.id)));
+    this.holders.resume([...this.holders.all()].filter((holder) => isAlone(holder.queue.id)));
     for (const [id, publisher] of this.publishers) if (isAlone(id)) publisher.onResumed();
-  }
-
-  private resume(holders: Iterable<ServedHolder>): void {
-    for (const holder of [...holders]) {
-      if (holder.isAttached) holder.updateFlow();
-      else this.drop(holder);
-    }
   }
 
   /**
@@ -484,7 +434,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
   onRefused({ queueId, request, holder: holderId, sequence, count }: RefusedCall, refusal: Refusal): void {
     for (let i = 0; i < count; i++) this.rejectPublish(queueId, sequence + i);
     const holder = this.holders.get(holderId);
-    if (holder !== undefined) this.drop(holder);
+    if (holder !== undefined) this.holders.drop(holder);
     if (request !== 0) this.reply(queueId, request, { type: 'refused', refusal });
     else holder?.onCancelled(holder.localId, 'unavailable');
   }
@@ -496,8 +446,7 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
       return;
     }
     const publisher = this.publishers.get(queueId) ?? this.addPublisher(queue, sequence, true);
-    if (publisher.pending.has(sequence)) return; // the queue has an earlier attempt, and will answer it
-    publisher.onPublished(queue, sequence, PublishOutcome.rejected);
+    publisher.reject(sequence);
   }
 
   private find(queueId: number): LiveQueue | 'gone' | 'moved' {
@@ -511,27 +460,27 @@ export class ServedPeer implements QueueRequestHandler, ServedClients, DeadlineI
     return queue.isLed ? queue : 'moved';
   }
 
-  private holderFor(remoteId: number, queue: LiveQueue): ServedHolder {
-    const known = this.holders.get(remoteId);
-    if (known !== undefined && known.queue === queue) return known;
-    if (known !== undefined) this.drop(known);
-    const holder = new ServedHolder(this, remoteId, this.nextHolderId(), queue);
-    this.holders.add(holder);
-    return holder;
-  }
-
-  private nextHolderId(): HolderId {
+  nextHolderId(): HolderId {
     const context = this.context();
     invariant(context !== null, 'a queue was found');
     return context.nextHolderId();
   }
+}
 
-  private drop(holder: ServedHolder, cause: ReleaseCause = 'spared'): void {
-    const { queue, localId } = holder;
-    this.holders.remove(holder);
-    queue.release(localId, cause);
-    const leadership = this.leading(queue.id);
-    if (leadership === null || leadership.isOpen || leadership.claim(localId, [])) return;
-    leadership.whenOpen(() => queue.release(localId, cause)); // for the messages that the running lookup assigns to it
+/**
+ * The sink for the requests of one link. Pending requests are dropped when the link ends, because the other node
+ * repeats them on the next link. If they were kept, an old purge could run after its repetition was answered, and
+ * remove newer messages.
+ */
+class LinkAsker implements QueueReplySink {
+  isAway = false;
+  private readonly peer: ServedPeer;
+
+  constructor(peer: ServedPeer) {
+    this.peer = peer;
+  }
+
+  onQueueReply(queue: Queue, request: number, reply: QueueReply): void {
+    if (!this.isAway) this.peer.reply(queue.id, request, reply);
   }
 }
