@@ -56,7 +56,7 @@ export class MetadataPolicySource implements MetadataListener {
     const found = this.matcher(vhost).effectivePolicy(subject);
     for (const name of found.tooComplex) {
       this.onNote(
-        `policy '${name}' in vhost '${vhost}' was left out for '${subject.name}': its pattern takes too many steps`,
+        `policy '${name}' in vhost '${vhost}' is not applied to '${subject.name}': its pattern takes too many steps`,
       );
     }
     return found.policy === null && found.operatorPolicy === null ? null : settingsWithTtlTime(found);

@@ -88,11 +88,12 @@ export function decideFounding(view: FoundingView): FoundingDecision {
   if (clusterIds.length > 1) return wait(`peers belong to different clusters (${clusterIds.sort().join(', ')})`);
   if (clusterIds.length === 1) return { type: 'join', clusterId: clusterIds[0]! };
   if (promise?.candidacy === FOUNDED) {
-    const anew = 'to give it up, run stop_app on all nodes, then force_reset on all, then start_app';
-    return wait(`${promise.name} has shown that a cluster exists: waiting for one of its members to start; ${anew}`);
+    const anew =
+      'to form a new, empty cluster instead, run stop_app on all nodes, then force_reset on all, then start_app';
+    return wait(`${promise.name} has reported that a cluster exists: waiting for one of its members to start; ${anew}`);
   }
   if (view.obstacle !== null) return wait(view.obstacle);
-  if (view.kind === 'ram') return wait(`a ram node founds no cluster: waiting for one of ${others(view)}`);
+  if (view.kind === 'ram') return wait(`a ram node cannot found a cluster: waiting for one of ${others(view)}`);
   if (view.names.length < view.namesMin) return wait(whyNamesAreMissing(view));
   const discs = view.answers.filter((answer) => answer.kind === 'disc' && view.names.includes(answer.name));
   const odd = discs.find((answer) => answer.names.join(' ') !== view.names.join(' '));
@@ -112,12 +113,12 @@ export function decideFounding(view: FoundingView): FoundingDecision {
   }
   if (present.length < majority) {
     return wait(
-      `${present.length} of ${electorate.length} configured disc nodes have answered, ${majority} are needed: waiting for ${absent.join(', ')}`,
+      `${present.length} of ${electorate.length} configured disc nodes answered, ${majority} are needed: waiting for ${absent.join(', ')}`,
     );
   }
   if (absent.length > 0 && view.waitedMs < view.patienceMs) {
     return wait(
-      `waiting up to ${view.patienceMs} ms for ${absent.join(', ')} to answer before a cluster is founded without`,
+      `waiting up to ${view.patienceMs} ms for ${absent.join(', ')} to answer; after that, the other nodes found the cluster`,
     );
   }
   const first = present[0]!;
@@ -141,7 +142,7 @@ function decideAsFirst(view: FoundingView, discs: readonly PeerAnswer[], majorit
     (answer) => answer.grantedTo === nodeId && answer.grantedCandidacy === candidacy && candidacy !== 0,
   );
   if (granted.length + 1 >= majority) return { type: 'found' };
-  return wait(`${granted.length + 1} nodes let this one found the cluster, ${majority} are needed`);
+  return wait(`waiting for votes to found the cluster: this node has ${granted.length + 1} of ${majority}`);
 }
 
 function decideAsOther(view: FoundingView, discs: readonly PeerAnswer[], first: string): FoundingDecision {
@@ -154,14 +155,14 @@ function decideAsOther(view: FoundingView, discs: readonly PeerAnswer[], first: 
 }
 
 function waitForPromised({ name }: FoundingPromise): FoundingDecision {
-  return wait(`waiting for ${name}, which this node has let found the cluster`);
+  return wait(`waiting for ${name} to found the cluster; this node has voted for it`);
 }
 
 function whyNamesAreMissing(view: FoundingView): string {
   if (view.namesMin === Number.POSITIVE_INFINITY) {
     return `this node was told to join the cluster of ${others(view)}: waiting for it`;
   }
-  return `${view.names.length} of ${view.namesMin} nodes are known by name (${view.names.join(', ')}): waiting for the others`;
+  return `discovery has found ${view.names.length} of ${view.namesMin} nodes (${view.names.join(', ')}): waiting for the others`;
 }
 
 function others({ names, name }: FoundingView): string {

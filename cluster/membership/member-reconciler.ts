@@ -92,7 +92,7 @@ export class MemberReconciler {
     }
     const former = this.rowNamed(name, nodeId);
     if (former !== null && (former.nodeId === this.nodeId || this.network.linkOf(former.nodeId) !== 0)) {
-      answer('refused', `${name} is connected with another disk (${former.nodeId})`);
+      answer('refused', `another node with the name ${name} is running (disk ${former.nodeId}): stop it first`);
       return;
     }
     this.joining.set(nodeId, { request, answer, atTick: this.ticks });

@@ -151,7 +151,7 @@ export class MembershipDriver implements PeerListener, FrameHandler {
       if (whyNoMajority !== null && this.minorityTicks >= MAJORITY_GRACE_TICKS && asking.operation !== 'join') {
         this.finish(asking, whyNoMajority);
       } else if (asking.deadlineTick <= this.ticks) {
-        this.finish(asking, `no answer of the controller after ${(DEADLINE_TICKS * 50) / 1000} s: ask again`);
+        this.finish(asking, `the cluster did not answer within ${(DEADLINE_TICKS * 50) / 1000} s: try again`);
       } else if (asking.nextTick <= this.ticks) {
         this.askAgain(asking);
       }
@@ -176,7 +176,7 @@ export class MembershipDriver implements PeerListener, FrameHandler {
     if (frame[0] === FrameKind.memberRequest) {
       const request = MemberRequestFrame.decode(frame);
       if (request.operation !== 'remove' && request.nodeId !== nodeId) {
-        throw new RangeError(`${request.operation} of ${request.nodeId} asked by ${nodeId}`);
+        throw new RangeError(`node ${nodeId} may not request '${request.operation}' for node ${request.nodeId}`);
       }
       this.take(request, (outcome, text) => {
         const answer = MemberAnswerFrame.encode({ number: request.number, outcome, text });

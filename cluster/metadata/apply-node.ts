@@ -66,8 +66,8 @@ function whyNotRegistered(
   isAlone: boolean,
 ): string | null {
   if (before !== null && node.incarnation <= before.incarnation) {
-    const found = `incarnation ${before.incarnation} of it is registered, got ${node.incarnation}`;
-    return `node ${node.name} (${node.nodeId}) must come back with a higher incarnation: ${found}`;
+    const found = `it has start number ${node.incarnation}, expected more than ${before.incarnation}`;
+    return `node ${node.name} (${node.nodeId}) may be running on an old copy of its data directory: ${found}`;
   }
   const clusterLevel = featureLevelOf(state);
   if (featureLevel < clusterLevel) {
@@ -134,7 +134,7 @@ export function endLife(state: MetadataState, nodeId: string, incarnation: numbe
   const node = state.get('nodes', nodeId);
   if (node === null) return unknownNode(nodeId);
   if (node.incarnation !== incarnation) return otherLife(node, incarnation);
-  if (node.isUp !== false) return { type: 'refused', reason: `node ${node.name} is not held for dead` };
+  if (node.isUp !== false) return { type: 'refused', reason: `node ${node.name} is not considered dead` };
   return markEnded(state, node);
 }
 
@@ -215,6 +215,6 @@ function unknownNode(nodeId: string): CommandReply {
 }
 
 function otherLife(node: NodeDefinition, incarnation: number): CommandReply {
-  const reason = `node ${node.name} is in incarnation ${node.incarnation}, this is about ${incarnation}`;
+  const reason = `node ${node.name} has start number ${node.incarnation}, but the request is for start ${incarnation}`;
   return { type: 'refused', reason };
 }

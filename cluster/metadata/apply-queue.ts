@@ -78,8 +78,8 @@ function endedOwner(state: MetadataState, queue: QueueDefinition): string | null
   if (queue.owner === null) return null;
   const node = state.get('nodes', queue.owner.nodeId);
   if (node === null || node.incarnation === queue.owner.incarnation) return null;
-  const incarnation = `incarnation ${queue.owner.incarnation} of node ${node.name}`;
-  return `cannot declare queue '${queue.name}': it belongs to ${incarnation}, which is at ${node.incarnation} now`;
+  const incarnation = `start number ${node.incarnation}, expected ${queue.owner.incarnation}`;
+  return `cannot declare queue '${queue.name}': its node ${node.name} has restarted (${incarnation})`;
 }
 
 export function pauseQueue(state: MetadataState, { vhost, name, id }: QueueRef, isPaused: boolean): CommandReply {

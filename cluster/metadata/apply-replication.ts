@@ -8,6 +8,7 @@
  * Source: replication rules 10 to 15, 37, 38, 42, 44.
  */
 
+import { count } from '../../proto/base/count-text.ts';
 import { queueText } from '../../proto/base/resource-text.ts';
 import type { Removal } from './apply-removal.ts';
 import type {
@@ -92,14 +93,14 @@ function setReplicas(state: MetadataState, command: SetReplicas): CommandReply {
   if (queue === null || queue.id !== id) return gone(command.queue);
   const { move: planned = null, ...before } = queue.replication ?? singleReplicaRoster(queue.leader);
   if (before.version !== command.version)
-    return refused(`version ${before.version} of the record, got ${command.version}`);
+    return refused(`the replicas have changed meanwhile (version ${before.version}, expected ${command.version})`);
   const { minInSync, promoteOnFailure, size = before.size, move = planned } = command;
   const unknown = command.replicas.find((nodeId) => state.get('nodes', nodeId) === null);
   const wrong =
-    (unknown === undefined ? null : `${unknown} is no member of the cluster`) ??
+    (unknown === undefined ? null : `${unknown} is not a member of the cluster`) ??
     (new Set(command.replicas).size === command.replicas.length ? null : 'a replica is named twice') ??
-    (minInSync >= 1 ? null : `a floor of ${minInSync} members, expected 1 or more`) ??
-    (size === undefined || size >= 1 ? null : `${size} members, expected 1 or more`);
+    (minInSync >= 1 ? null : `the minimum of replicas in sync is ${minInSync}, expected 1 or more`) ??
+    (size === undefined || size >= 1 ? null : `the number of replicas is ${size}, expected 1 or more`);
   if (wrong !== null) return refused(`${queueText(command.queue)}: ${wrong}`);
   const version = before.version + 1;
   const kept = before.replicas.filter((replica) => command.replicas.includes(replica.nodeId));
@@ -108,7 +109,7 @@ function setReplicas(state: MetadataState, command: SetReplicas): CommandReply {
     .map((nodeId): ReplicaDefinition => ({ nodeId, assignment: version }));
   const inSync = before.inSync.filter((nodeId) => command.replicas.includes(nodeId));
   if (queue.leader !== '' && !command.replicas.includes(queue.leader)) {
-    return refused(`${queueText(command.queue)}: its leader can't be dropped`);
+    return refused(`${queueText(command.queue)}: the replica of its leader can't be removed`);
   }
   const problem = belowMinInSync(state, before, inSync, minInSync);
   if (problem !== null) return refused(`${queueText(command.queue)}: ${problem}`);
@@ -343,7 +344,7 @@ function belowMinInSync(
   const wanted = Math.max(minInSync, discsBefore > 0 ? 1 : 0);
   // A set that is already below the minimum may lose members without a disk.
   if (discs >= wanted || discs === discsBefore) return null;
-  return `${discs} disc members would stay in sync, the floor is ${wanted}`;
+  return `${count(discs, 'replica')} on disc nodes would stay in sync, expected at least ${wanted}`;
 }
 
 function gone(queue: QueueRef): CommandReply {

@@ -38,7 +38,7 @@ export class BatchParts {
     const before = this.batches.get(batchId)?.get(part)?.length ?? 0;
     const chars = this.chars - before + text.length;
     if (chars > BATCH_TEXT_CHARS_MAX) {
-      return `batches under way would hold ${chars} characters, at most ${BATCH_TEXT_CHARS_MAX} are allowed`;
+      return `unfinished batches would hold ${chars} characters, at most ${BATCH_TEXT_CHARS_MAX} are allowed`;
     }
     this.restore(batchId, part, text);
     this.changed.set(rowKey(batchId, String(part)), { batchId, part, text });

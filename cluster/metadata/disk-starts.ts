@@ -55,7 +55,7 @@ export function startsToKeep(starts: readonly DiskStart[], row: NodeDefinition |
 /** Returns the error message for an older copy, for the logs of both nodes. */
 export function olderCopyText({ nodeId, name, incarnation }: NodeDefinition): string {
   const what = `the disk ${nodeId} of ${name} is an older copy of its data directory`;
-  const why = `it knows nothing of start number ${incarnation}, which the cluster has seen`;
+  const why = `it is from before start number ${incarnation}, which the cluster has seen`;
   return `${what}: ${why}; ${remedyFor(name)}`;
 }
 
@@ -69,8 +69,8 @@ export function lostWritesText({ nodeId, name }: NodeDefinition): string {
 export function otherHistoryText({ nodeId, name }: NodeDefinition): string {
   const what = `the disk ${nodeId} of ${name} has confirmed changes that the cluster lacks`;
   const why = 'another node was restored from a snapshot while this one was away';
-  const keep = 'to keep them, stop all nodes, force_boot this one and start the others with empty directories';
-  const drop = `to give them up, forget_cluster_node ${name} on another node, empty this directory and start again`;
+  const keep = 'to keep them, stop all nodes, run force_boot on this one and start the others with empty directories';
+  const drop = `to discard them, run forget_cluster_node ${name} on another node, empty this directory and start again`;
   return `${what}: ${why}; ${keep}; ${drop}`;
 }
 
@@ -80,12 +80,12 @@ export function otherHistoryText({ nodeId, name }: NodeDefinition): string {
  */
 export function formerDiskText(nodeId: string, row: NodeDefinition, clusterName: string): string {
   const what = `the disk ${nodeId} of ${row.name} is from before it joined the cluster ${clusterName}`;
-  const why = `its data directory has been the disk ${row.nodeId} since`;
+  const why = `the cluster knows this node with the disk ${row.nodeId}`;
   return `${what}: ${why}; ${remedyFor(row.name)}`;
 }
 
 function remedyFor(name: string): string {
-  return `put the latest one back; or forget_cluster_node ${name} on another node, empty the directory and start again`;
+  return `restore the latest data directory, or run forget_cluster_node ${name} on another node, empty the directory and start again`;
 }
 
 function indexOfRow(starts: readonly DiskStart[], row: NodeDefinition): number {

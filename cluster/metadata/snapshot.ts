@@ -83,9 +83,7 @@ export function stateFromRows(rows: ReadonlyMap<string, ReadonlyMap<string, stri
   }
   const lastQueueId = machine?.get(LAST_QUEUE_ID_KEY) ?? '0';
   if (!/^\d{1,15}$/.test(lastQueueId)) {
-    throw new Error(
-      `metadata rows say '${lastQueueId.slice(0, 20)}' for the highest queue id, expected a whole number`,
-    );
+    throw new Error(`the highest queue id in the metadata is '${lastQueueId.slice(0, 20)}', expected a whole number`);
   }
   state.lastQueueId = Number(lastQueueId);
   for (const [key, text] of rows.get(PARTS_TABLE) ?? []) restorePart(state.batchParts, key, text);
@@ -110,7 +108,7 @@ function restoreRow<T extends TableName>(state: MetadataState, table: T, key: st
     state.restore(table, key, row);
   } catch (error) {
     // The row is damaged: it is valid JSON, but lacks a field that its key or an index needs.
-    if (error instanceof TypeError) throw new Error(`row ${key} of table ${table} is not one`, { cause: error });
+    if (error instanceof TypeError) throw new Error(`row ${key} of table ${table} is malformed`, { cause: error });
     throw error;
   }
 }

@@ -91,7 +91,8 @@ export class ProposalIntake {
 
 /** Checks a proposal before it is written to the log, because a log entry that can't be decoded stops every node. */
 function checkProposal(nodeId: string, incarnation: number, number: number, text: string, charsMax: number): void {
-  if (text.length > charsMax) throw new RangeError(`proposal of ${text.length} characters, at most ${charsMax}`);
+  if (text.length > charsMax)
+    throw new RangeError(`a proposal has ${text.length} characters, expected at most ${charsMax}`);
   try {
     const proposal = decodeProposal(text);
     if (proposal.nodeId === nodeId && proposal.incarnation === incarnation && proposal.number === number) return;

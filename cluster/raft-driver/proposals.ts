@@ -31,7 +31,7 @@ const LEADERLESS_TICKS_MAX = 100;
 /** Ticks with a full disk before pending proposals are refused. Deleting the reserve usually helps sooner. */
 const DISK_FULL_TICKS_MAX = 60;
 const MAY_TAKE_EFFECT = 'the change may still take effect';
-const MAY_HAVE = 'this node was behind and got the metadata as a whole: the change may have taken effect';
+const MAY_HAVE = 'this node was behind and has received a snapshot of the metadata: the change may have taken effect';
 
 export interface ProposalSink {
   resolve(reply: CommandReply): void;
@@ -322,7 +322,7 @@ export class Proposals {
   }
 
   private refuseLate(): void {
-    const why = `no answer of the metadata log after ${ANSWER_TICKS_MAX * this.tickMs} ms; ${MAY_TAKE_EFFECT}`;
+    const why = `the metadata log did not answer within ${ANSWER_TICKS_MAX * this.tickMs} ms; ${MAY_TAKE_EFFECT}`;
     this.earliestDeadline = Number.POSITIVE_INFINITY;
     for (const attempt of [...this.pending.values()]) {
       if (attempt.deadlineTick <= this.ticks) this.refuse(attempt, why, true);
@@ -332,7 +332,7 @@ export class Proposals {
 
   private refuseTooLarge(attempt: Attempt, chars: number): void {
     this.drop(attempt);
-    const reason = `a command of ${chars} characters is too large, at most ${COMMAND_CHARS_MAX}: send it in parts`;
+    const reason = `a command of ${chars} characters is too large, the limit is ${COMMAND_CHARS_MAX}: send it in parts`;
     attempt.sink.resolve({ type: 'refused', reason });
   }
 

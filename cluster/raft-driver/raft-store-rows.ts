@@ -175,7 +175,7 @@ function memberRow(membership: Membership): RaftRow {
 function voteIn(text: string, term: number): string {
   if (text === '') return '';
   const row = JSON.parse(text) as { readonly term: number; readonly vote: string }; // written by this class
-  if (row.term !== term) throw new Error(`the stored vote is of term ${row.term}, the hard state of term ${term}`);
+  if (row.term !== term) throw new Error(`the metadata log has a vote of term ${row.term}, expected term ${term}`);
   return row.vote;
 }
 

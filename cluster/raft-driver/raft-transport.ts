@@ -159,7 +159,7 @@ export class RaftTransport implements PeerListener, FrameHandler {
     const bytes = link === 0 ? null : encode(message);
     if (bytes === null || bytes.length > SNAPSHOT_BYTES_MAX) {
       if (bytes !== null) {
-        const text = `a snapshot of ${bytes.length} bytes for ${nodeId}, at most ${SNAPSHOT_BYTES_MAX} are sent`;
+        const text = `node ${nodeId} cannot catch up: the metadata has ${bytes.length} bytes, and at most ${SNAPSHOT_BYTES_MAX} can be sent`;
         this.log({ level: 'error', text });
       }
       this.end?.reportSnapshot(nodeId, false);

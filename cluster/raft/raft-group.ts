@@ -125,10 +125,10 @@ export class RaftGroup implements Flushable {
     if (this.isStopped) return 'the node is stopping';
     if (this.announcedLeader === null) return 'no leader is known';
     const waiting = this.inputs.proposalCount + this.uncommittedCount;
-    if (waiting >= PROPOSALS_MAX) return `${waiting} changes are waiting already, at most ${PROPOSALS_MAX} may`;
+    if (waiting >= PROPOSALS_MAX) return `${waiting} changes are already waiting, the limit is ${PROPOSALS_MAX}`;
     const chars = this.inputs.proposalChars + this.node.raft.uncommittedSize + data.length;
     if (chars > PROPOSAL_CHARS_MAX) {
-      return `changes waiting would hold ${chars} characters, at most ${PROPOSAL_CHARS_MAX} may`;
+      return `the waiting changes would have ${chars} characters, the limit is ${PROPOSAL_CHARS_MAX}`;
     }
     this.inputs.pushProposal(data, isShortLived, refused);
     this.turn.markDirty(this);
@@ -412,7 +412,7 @@ export class RaftGroup implements Flushable {
     if (typeof changed === 'string') {
       // The change is already part of the restored state, or another program wrote it. The members stay as
       // they are.
-      this.events.log({ level: 'warn', text: `change of members at index ${entry.index} left out: ${changed}` });
+      this.events.log({ level: 'warn', text: `ignored the change of members at index ${entry.index}: ${changed}` });
       return;
     }
     const after = this.node.applyConfChange(portChange);

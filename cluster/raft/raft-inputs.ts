@@ -153,6 +153,6 @@ export class RaftInputs {
     const entries = proposals.map(({ data }) => new Entry({ data }));
     const error = node.step(new Message({ type: MessageType.MsgProp, from: nodeId, entries }));
     if (error === null) return;
-    for (const proposal of proposals) proposal.refused(`the log did not take it: ${error.message}`);
+    for (const proposal of proposals) proposal.refused(`the metadata log has refused the change: ${error.message}`);
   }
 }

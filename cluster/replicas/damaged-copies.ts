@@ -9,6 +9,7 @@
  *
  * Source: docs/internals/replication.md, rules 44 and 45.
  */
+import { count } from '../../proto/base/count-text.ts';
 import { canLeadInstead } from '../metadata/apply-replication.ts';
 import { hasFeature } from '../metadata/features.ts';
 import type { ReplicationOptions } from './options.ts';
@@ -95,7 +96,9 @@ export class DamagedCopies {
       onDropped: (lost) => {
         this.damaged.delete(copy);
         this.repairCount++;
-        this.options.events.warn(`${copy.name}: damaged records were deleted, ${lost.size} messages are fetched again`);
+        this.options.events.warn(
+          `${copy.name}: damaged records were deleted; fetching ${count(lost.size, 'message')} from the leader`,
+        );
         this.host.wantJoin(copy);
       },
     });

@@ -123,7 +123,9 @@ export class LeaderSpread implements MetadataListener {
     const plan = movesToBalance(view, (queue) => this.isSelected(queue));
     if (plan.length < Math.max(MOVES_MIN, count * MOVES_SHARE_MIN)) return;
     this.plan = plan;
-    this.options.events.info(`nodes lead unevenly many queues: ${plan.length} of ${count} get another leader`);
+    this.options.events.info(
+      `the leaders of queues are unevenly spread: moving ${plan.length} of ${count} to other nodes`,
+    );
   }
 
   private isSelected(queue: QueueDefinition): queue is ReplicatedDefinition {

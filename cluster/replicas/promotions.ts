@@ -231,7 +231,9 @@ export class Promotions implements FrameHandler {
     if (best === null) return null;
     const node = nodeNameOf(metadata.view, best.nodeId);
     const { vhost, name } = queue;
-    events.warn(`${resourceText('queue', name, vhost)}: no replica in sync is left, ${node} leads with what it has`);
+    events.warn(
+      `${resourceText('queue', name, vhost)}: no replica in sync is left, so ${node} becomes the leader; confirmed messages may be lost`,
+    );
     return best;
   }
 

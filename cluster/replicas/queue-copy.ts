@@ -8,6 +8,7 @@
  * `cluster/replication` makes all decisions.
  */
 
+import { count } from '../../proto/base/count-text.ts';
 import { queueText } from '../../proto/base/resource-text.ts';
 import { type JoinFrame, type ReplicationFrame, ReplicationKind } from '../../proto/peer/replication-frames.ts';
 import type { QueueDefinition } from '../metadata/definitions.ts';
@@ -149,7 +150,7 @@ export class QueueCopy implements LeaderOutput {
         if (isMalformed) host.warnOfFrame(this, this.queue.leader, reason);
         host.wantJoin(this, true);
       },
-      onLoss: (cut, watermark) => host.warn(lossText(this.name, cut, watermark)),
+      onLoss: (cut, watermark) => host.warn(lossText(this.queue, watermark - cut)),
       onDispute: () => host.disputes.add(this),
       wake: () => host.scheduler.wake(this),
     });
@@ -406,7 +407,12 @@ export class QueueCopy implements LeaderOutput {
   }
 }
 
-function lossText(name: string, cut: number, watermark: number): string {
-  const lost = `${watermark - cut} operations that were confirmed`;
-  return `${name}: this node had ${lost} and the new leader has not: they are taken back`;
+/** Only the number of lost operations is known. An operation is a message, a settle, or a chunk of a stream. */
+function lossText(queue: ReplicatedDefinition, operationCount: number): string {
+  const lost =
+    queue.type === 'stream'
+      ? `up to ${count(operationCount, 'chunk')} of confirmed messages`
+      : `up to ${count(operationCount, 'confirmed message')}`;
+  const repeats = queue.type === 'stream' ? '' : '; acknowledged messages may be delivered again';
+  return `${queueText(queue)} has lost ${lost} that this node had and the new leader does not have${repeats}`;
 }

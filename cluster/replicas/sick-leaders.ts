@@ -7,6 +7,7 @@
  * A link that loses data is closed. If no other node can relay within 300 ms, the node counts as cut off, even if it
  * was heard a moment ago.
  */
+import { count } from '../../proto/base/count-text.ts';
 import { type MoveLeader, together } from '../metadata/commands.ts';
 import type { QueueDefinition } from '../metadata/definitions.ts';
 import { choiceOf, isReplicated } from '../metadata/election.ts';
@@ -88,7 +89,7 @@ export class SickLeaders implements PeerListener {
       return;
     }
     events.warn(
-      `other leaders for ${moves.length} queues of ${[...names].join(', ')}: it is sick, or its links lose data`,
+      `moving the leadership of ${count(moves.length, 'queue')} away from ${[...names].join(', ')}: ${names.size === 1 ? 'the node is sick, or its' : 'the nodes are sick, or their'} links lose data`,
     );
     this.isAsked = true;
     if (moves.length >= this.askedMax) this.askedMax = Math.min(2 * this.askedMax, MOVES_MAX);

@@ -70,7 +70,7 @@ export async function readCookieFile(file: string): Promise<string> {
   }
   // Windows has access control lists instead of modes. Node.js cannot read them, and reports 0666.
   if (process.platform !== 'win32' && (mode & 0o077) !== 0) {
-    const found = `has mode 0${mode.toString(8)}, others than its owner may use it`;
+    const found = `has mode 0${mode.toString(8)}, so other users have access to it`;
     throw new Error(`cookie file ${file} ${found}: expected 0600, run chmod 600 ${file}`);
   }
   return checkedText(text, `cookie file ${file}`);

@@ -198,7 +198,7 @@ export class PeerLinks implements PeerNetwork, LinkHost {
     this.health.stop();
     this.drains.stop();
     const links = [...this.linkByNode.values()];
-    const text = `${this.options.node.name} stops`;
+    const text = `${this.options.node.name} is stopping`;
     let timer: NodeJS.Timeout | null = null;
     await Promise.race([
       Promise.all(links.map((link) => new Promise<void>((onTold) => link.end('stopping', text, { onTold })))),
@@ -265,7 +265,7 @@ export class PeerLinks implements PeerNetwork, LinkHost {
     const kind = headOf(frame)[0]!;
     invariant(
       frame.length >= FRAME_HEADER_BYTES && frame.length <= LINK_FRAME_BYTES_MAX && kind >= FRAME_KIND_FIRST,
-      `a frame of ${frame.length} bytes and kind ${kind} is not to be sent`,
+      `a frame has a valid size and kind, got ${frame.length} bytes of kind ${kind}`,
     );
     const current = this.linkByNode.get(nodeId);
     if (current === undefined || current.number !== link) return false;
@@ -316,8 +316,7 @@ export class PeerLinks implements PeerNetwork, LinkHost {
 
   onFrame(link: PeerLink, frame: Buffer): void {
     const handler = this.handlers[frame[0]!];
-    if (handler === null || handler === undefined)
-      throw new RangeError(`a frame of kind ${frame[0]}, without a handler`);
+    if (handler === null || handler === undefined) throw new RangeError(`a frame has the unknown kind ${frame[0]}`);
     handler.onFrame(link.card.nodeId, link.number, frame);
   }
 
@@ -349,7 +348,7 @@ export class PeerLinks implements PeerNetwork, LinkHost {
     const { nodeId, name, processId, version } = link.card;
     const before = this.linkByNode.get(nodeId);
     const isRefused = before !== undefined && before.card.processId !== processId;
-    before?.end('replaced', `a new link with ${name} takes the place of the one before`, { isRefused });
+    before?.end('replaced', `a new link with ${name} replaces the previous one`, { isRefused });
     if (!link.isOpen || this.isStopped) return;
     this.lastNumber++;
     link.adopt(this.lastNumber);

@@ -1,4 +1,7 @@
 /** Numbers, durations and lists as text for the sentences of explanations and previews. */
+import { count } from '../../proto/base/count-text.ts';
+
+export { count };
 
 const UNITS: readonly (readonly [name: string, ms: number])[] = [
   ['day', 86_400_000],
@@ -6,11 +9,6 @@ const UNITS: readonly (readonly [name: string, ms: number])[] = [
   ['minute', 60_000],
   ['second', 1000],
 ];
-
-/** Returns `1 message`, `2 messages`. */
-export function count(number: number, noun: string): string {
-  return `${number} ${noun}${number === 1 ? '' : 's'}`;
-}
 
 /** Returns a duration in its largest unit, from 2 of that unit on: `90 seconds`, `14 minutes`. */
 export function duration(ms: number): string {

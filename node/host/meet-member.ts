@@ -42,7 +42,7 @@ export async function meetMember(options: Basics, name: string, address: PeerAdd
     random: Math.random,
     judge: () => null,
     log: (_level, text) => {
-      why = text.replace(/; trying on$/, '');
+      why = text.replace(/; retrying$/, '');
     },
   });
   links.ignoreOthers();

@@ -193,7 +193,7 @@ function dropLeftBehind(raft: LevelRaftStore, onLoss: (text: string, queueId: nu
   const rows = rowsLeftBehind(raft.loadedRows);
   if (rows.length === 0) return;
   raft.dropRows(rows);
-  for (const { table, key, why } of rows) onLoss(`metadata: the row ${key} of ${table} goes too: ${why}`, null);
+  for (const { table, key, why } of rows) onLoss(`metadata: the row ${key} of ${table} is deleted too: ${why}`, null);
 }
 
 /** Combines the reports of the stores: the disk is full from the first report until all can write again. */

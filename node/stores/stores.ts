@@ -27,10 +27,10 @@ import { wantedName } from '../config/stateful-set.ts';
 import { type KnownCluster, NO_CLUSTER, parseNote } from './membership-note.ts';
 
 const REMEDIES: Readonly<Record<Remedy, string>> = {
-  accept: '--accept-damage starts without what is lost',
-  try: '--accept-damage starts without what is lost, if the rest is enough',
+  accept: '--accept-damage starts the node without the lost data',
+  try: '--accept-damage starts the node without the lost data, if enough metadata is left',
   restore:
-    'nothing starts without it: put a backup of the whole directory in its place, or move it away, start anew and import the definitions',
+    'the node cannot start without this data: replace the whole directory with a backup, or move it away, start with an empty one and import the definitions',
 };
 
 export interface StoreOptions extends Pick<Basics, 'config' | 'log'> {

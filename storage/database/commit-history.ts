@@ -13,12 +13,12 @@ import {
   type CommitRecord,
   commitNumber,
   missingCommits,
+  missingText,
   readCommit,
   readCounted,
-  runsText,
   writeCommitKey,
 } from './commit-record.ts';
-import { type DamagePolicy, reportDamage } from './damage.ts';
+import { type DamagePolicy, lossEffect, reportDamage } from './damage.ts';
 import { type KeyValueDatabase, WriteBatch } from './key-value.ts';
 import { readAll } from './read-all.ts';
 import { writeNow } from './write-now.ts';
@@ -144,19 +144,16 @@ export async function loadCommits(kv: KeyValueDatabase, options: CommitHistoryOp
     }
     if (key.length === COMMIT_KEY_BYTES)
       known.push({ number: commitNumber(key), syncedThrough: 0, oldestKept: 0, isAfterSync: false });
-    reportDamage(options, `${name}: the trace of commit ${key.toString('hex')} is damaged`);
+    reportDamage(options, `${name}: the record of commit ${key.toString('hex')} is damaged`);
     damaged.delete(key);
   }
   if (damaged.length > 0) await writeNow(kv, damaged);
   const missing = missingCommits(known);
-  if (missing.length > 0) {
-    const have = records.at(-1)?.number;
-    reportDamage(options, `${name}: commits ${runsText(missing)} were synced and are gone (have up to ${have})`);
-  }
+  if (missing.length > 0) reportDamage(options, `${name}: ${missingText(missing)}; ${lossEffect(name)}`);
   const next = (records.at(-1)?.number ?? 0) + 1;
   if (witness !== undefined && witness.lastSynced > (known.at(-1)?.number ?? 0)) {
-    const lost = runsText([[next, witness.lastSynced]]);
-    reportDamage(options, `${name}: commits ${lost} were synced and are gone: ${witness.cause}`);
+    const lost = missingText([[next, witness.lastSynced]]);
+    reportDamage(options, `${name}: ${lost}: ${witness.cause}; ${lossEffect(name)}`);
   }
   const oldestKept = continuousFrom(records, next);
   const history = new CommitHistory(records[0]?.number ?? oldestKept, oldestKept, next, writeBufferBytes);

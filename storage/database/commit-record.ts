@@ -94,7 +94,10 @@ export function missingCommits(records: readonly CommitRecord[]): CommitRun[] {
   return missing;
 }
 
-export function runsText(runs: readonly CommitRun[]): string {
+/** Returns a text such as `the synced commits 3 to 5, 9 are missing`. */
+export function missingText(runs: readonly CommitRun[]): string {
+  const isOne = runs.length === 1 && runs[0]![0] === runs[0]![1];
   const shown = runs.slice(0, 8).map(([first, last]) => (first === last ? String(first) : `${first} to ${last}`));
-  return runs.length > 8 ? `${shown.join(', ')} and ${runs.length - 8} more runs` : shown.join(', ');
+  const list = runs.length > 8 ? `${shown.join(', ')} and more` : shown.join(', ');
+  return isOne ? `the synced commit ${list} is missing` : `the synced commits ${list} are missing`;
 }

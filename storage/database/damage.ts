@@ -23,6 +23,13 @@ export function reportDamage(policy: DamagePolicy, text: string, remedy: Remedy 
   policy.onLoss(text, null);
 }
 
+/** Returns what lost writes of a database mean for users. @param database its name or path */
+export function lossEffect(database: string): string {
+  return database.endsWith('raft')
+    ? 'changes of users, queues and other definitions may be lost'
+    : 'confirmed messages may be lost';
+}
+
 /** Returns the error for damage that can't be accepted, because a node can't start without the data. */
 export function fatalDamage(text: string): DamageError {
   return new DamageError(text, { remedy: 'restore' });

@@ -107,7 +107,7 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
     if (pair !== undefined && isSealed(pair.key, pair.value)) this.stamp = pair.value.subarray(VALUE_HEADER_BYTES);
     const file = await readOrNull(this.path);
     if (file === null) {
-      if (this.stamp !== null) reportDamage(policy, `${this.path} is missing: the latest commits may be gone`);
+      if (this.stamp !== null) reportDamage(policy, `${this.path} is missing: confirmed messages may be lost`);
       this.stamp = null;
       if (pair !== undefined) await writeFileSynced(this.path, '');
       return;
@@ -115,7 +115,10 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
     const newest = firstStamp(file);
     const [found, expected] = [generationOf(newest), generationOf(this.stamp)];
     if (found > expected) {
-      reportDamage(policy, `${this.path} has generation ${found}, expected at most ${expected}: a checkpoint is gone`);
+      reportDamage(
+        policy,
+        `${this.path} is newer than its database (generation ${found}, expected at most ${expected}): confirmed messages may be lost`,
+      );
       this.stamp = newest;
     }
     if (this.stamp !== null) this.journal.recover(file, this.stamp);

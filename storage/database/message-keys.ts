@@ -156,7 +156,8 @@ export function transientHead(prefix: Prefix, generation: number, queueId: numbe
  * @throws DamageError if the key is too short
  */
 export function queueIdOf(key: Buffer): number {
-  if (key.length < 7) throw new DamageError(`message database: the key ${key.toString('hex')} is no queue's`);
+  if (key.length < 7)
+    throw new DamageError(`message database: the key ${key.toString('hex')} is too short to name a queue`);
   return readU48BE(key, 1);
 }
 

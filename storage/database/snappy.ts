@@ -101,7 +101,7 @@ export function unpackSnappy(packed: Buffer): Buffer {
   const length = reader.number();
   const end = packed.length;
   if (length > UNPACKED_BYTES_MAX || length > end * GROWTH_MAX) {
-    throw new RangeError(`${end} compressed bytes can not be ${length}`);
+    throw new RangeError(`${end} compressed bytes cannot expand to ${length} bytes`);
   }
   const unpacked = Buffer.allocUnsafeSlow(length);
   const from = viewOf(packed); // its reads beyond the end throw RangeError
@@ -117,7 +117,8 @@ export function unpackSnappy(packed: Buffer): Buffer {
         bytes = packed.readUIntLE(at, lengthBytes) + 1;
         at += lengthBytes;
       }
-      if (at + bytes > end || out + bytes > length) throw new RangeError(`literal of ${bytes} at ${at}`);
+      if (at + bytes > end || out + bytes > length)
+        throw new RangeError(`compressed data has an invalid literal of ${bytes} bytes at byte ${at}`);
       if (bytes > SHORT_LITERAL_BYTES || at + bytes + 3 > end || out + bytes + 3 > length) {
         packed.copy(unpacked, out, at, at + bytes);
       } else for (let i = 0; i < bytes; i += 4) to.setInt32(out + i, from.getInt32(at + i, true), true);
@@ -130,7 +131,7 @@ export function unpackSnappy(packed: Buffer): Buffer {
       } else distance = type === FAR_COPY ? from.getUint16(at, true) : from.getUint32(at, true);
       at += 1 << (type - 1);
       if (distance === 0 || distance > out || out + bytes > length) {
-        throw new RangeError(`copy of ${bytes} from ${distance}`);
+        throw new RangeError(`compressed data has an invalid copy of ${bytes} bytes at distance ${distance}`);
       }
       // The source may overlap the bytes that are being written.
       if (distance < 4 || out + bytes + 3 > length) {
@@ -139,7 +140,7 @@ export function unpackSnappy(packed: Buffer): Buffer {
     }
     out += bytes;
   }
-  if (out !== length) throw new RangeError(`${out} bytes where ${length} were compressed`);
+  if (out !== length) throw new RangeError(`compressed data expands to ${out} bytes, expected ${length}`);
   return unpacked;
 }
 

@@ -22,7 +22,7 @@ import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { findBackgroundThread } from '../database/background-thread.ts';
 import type { CommitWitness } from '../database/commit-history.ts';
-import { type DamagePolicy, fatalDamage, reportDamage } from '../database/damage.ts';
+import { type DamagePolicy, fatalDamage, lossEffect, reportDamage } from '../database/damage.ts';
 import { JournaledDatabase } from '../database/journaled-database.ts';
 import { DamageError, WriteBatch } from '../database/key-value.ts';
 import { LevelDatabase } from '../database/level-database.ts';
@@ -161,7 +161,7 @@ async function openLocked(
   const knownVersion = missing.includes('version') ? FIRST_DATA_VERSION : version;
   const streams = join(path, STREAMS_FOLDER);
   if (knownVersion === UNLISTED_STREAMS_VERSION && !existsSync(streams)) {
-    reportDamage(policy, `${streams} is missing: the messages of all streams are gone`);
+    reportDamage(policy, `${streams} is missing: the messages of all streams are lost`);
   }
   const raft = await openDatabase(join(path, 'raft'), isNew, RAFT_WRITE_BUFFER_BYTES, true, policy);
   opened.push(raft);
@@ -217,8 +217,11 @@ function useFormat(messages: SpooledDatabase, version: number): void {
  */
 function reportMissing(path: string, layout: DamagedLayout, policy: DamagePolicy): void {
   const text = `${path} holds ${layout.found.join(', ')} but no ${layout.missing.join(', ')}`;
-  if (layout.missing.includes('raft')) throw fatalDamage(`${text}: the metadata (users, queues, bindings) is gone`);
-  reportDamage(policy, layout.missing.includes('messages') ? `${text}: all messages are gone` : text);
+  if (layout.missing.includes('raft')) throw fatalDamage(`${text}: the metadata (users, queues, bindings) is lost`);
+  reportDamage(
+    policy,
+    layout.missing.includes('messages') ? `${text}: the messages of all queues on this node are lost` : text,
+  );
 }
 
 /**
@@ -231,7 +234,7 @@ async function readVersion(path: string, policy: DamagePolicy): Promise<number> 
   if (text === null) return DATA_VERSION; // the missing file was reported earlier
   const version = Number(text);
   if (!Number.isInteger(version) || version < FIRST_DATA_VERSION) {
-    reportDamage(policy, `${file} says "${text}", not a number`);
+    reportDamage(policy, `${file} contains "${text}", expected the number of a data format`);
     await writeFileSynced(file, `${DATA_VERSION}\n`);
     return DATA_VERSION;
   }
@@ -274,7 +277,8 @@ async function openDatabase(
   } catch (error) {
     if (database !== null) await closeDatabase(database);
     if (!(error instanceof DamageError)) throw error;
-    reportDamage(policy, policy.acceptDamage ? `${error.message}; that was cut out` : error.message, remedy);
+    const isReported = database === null && damage.length > 0; // the check of the files has named the effect
+    reportDamage(policy, isReported ? error.message : `${error.message}; ${lossEffect(path)}`, remedy);
     await LevelDatabase.repair(path);
     return LevelDatabase.open(path, levelOptions);
   }
@@ -323,11 +327,11 @@ async function raiseIncarnation(path: string, diskId: string, isNew: boolean, ve
   const note = found?.diskId === diskId ? found : null;
   const counted = isNew ? 0 : await readIncarnation(file, note, policy);
   const before = counted ?? Math.max(Math.floor(Date.now() / 1000), note?.incarnationMax ?? 0);
-  if (counted === null) policy.onLoss(`starts are counted from ${before} on`, null);
+  if (counted === null) policy.onLoss(`the number of starts is unknown, so the count continues from ${before}`, null);
   const isCurrent = note !== null && (counted ?? 0) <= note.incarnationMax;
   if (version >= LAST_COMMITS_VERSION && !isCurrent) {
     const what = note === null ? 'is missing or damaged' : `is an older copy, from start ${note.incarnationMax}`;
-    reportDamage(policy, `${noteFile} ${what}: the latest commits may be gone too`);
+    reportDamage(policy, `${noteFile} ${what}, so the node cannot tell whether confirmed messages are lost`);
   }
   // After a rollback, a release without the note has changed the files, and may have accepted the loss of commits.
   const { raft, messages } = isCurrent ? note : NO_COMMITS;
@@ -347,7 +351,8 @@ async function readIncarnation(file: string, note: CommitNote | null, policy: Da
   const text = await readText(file);
   const least = note?.incarnationMin ?? 0;
   if (text !== null && /^\d{1,15}$/.test(text) && Number(text) >= least) return Number(text);
-  const what = text === null ? 'is missing' : `says ${JSON.stringify(text)}, not a number of at least ${least}`;
+  const what =
+    text === null ? 'is missing' : `contains ${JSON.stringify(text)}, expected a number of at least ${least}`;
   reportDamage(policy, `${file} ${what}`);
   return null;
 }

@@ -33,13 +33,14 @@ export async function settleDiskId(
   const inRaft = await diskIdOf(raft);
   const inMessages = await diskIdOf(messages);
   const diskId = inFile ?? inRaft ?? inMessages ?? (isNewDirectory ? randomBytes(16).toString('hex') : null);
-  if (diskId === null) throw fatalDamage(`neither ${file} nor the databases say which disk this is`);
+  if (diskId === null) throw fatalDamage(`the disk id is missing in ${file} and in both databases`);
   requireSame(path, diskId, inFile === null ? join(path, 'raft') : 'the directory', [
     [raft, inRaft],
     [messages, inMessages],
   ]);
   if (inFile === null) {
-    if (!isNewDirectory) reportDamage(policy, `${file} is missing or damaged, the databases say ${diskId}`);
+    if (!isNewDirectory)
+      reportDamage(policy, `${file} is missing or damaged; the databases have the disk id ${diskId}`);
     await writeFileSynced(file, `${diskId}\n`);
   }
   for (const { database, known, isNew } of [
@@ -47,7 +48,7 @@ export async function settleDiskId(
     { database: messages, known: inMessages, isNew: hasNoMessages },
   ]) {
     if (known !== null) continue;
-    if (!isNew) reportDamage(policy, `${database.path} does not say to which disk it belongs`);
+    if (!isNew) reportDamage(policy, `${database.path} has no valid disk id`);
     await writeDiskId(database, diskId);
   }
   return diskId;
@@ -65,7 +66,7 @@ function requireSame(
 ): void {
   for (const [database, known] of databases) {
     if (known === null || known === diskId) continue;
-    const text = `${database.path} belongs to disk ${known}, ${whoSays} says ${diskId}`;
+    const text = `${database.path} belongs to disk ${known}, but ${whoSays} belongs to disk ${diskId}`;
     throw new Error(`${text}: directories were mixed up in ${path}`);
   }
 }

@@ -83,10 +83,10 @@ export class LastCommits {
 
   /** @param lastSynced the number that the previous run has noted */
   witness(database: 'raft' | 'messages', lastSynced: number): CommitWitness {
-    const files = database === 'raft' ? 'its newest .log file' : 'its journal or its newest .log file';
+    const files = database === 'raft' ? 'the newest .log file' : 'the journal or the newest .log file';
     return {
       lastSynced,
-      cause: `${join(this.dataDir, database)}, ${files} has lost its end or is an older copy`,
+      cause: `${files} in ${join(this.dataDir, database)} is truncated or is an older copy`,
       onSynced: (number) => {
         this.note[database] = number;
         if (!this.isBehind && !this.isWriting) this.writeSoon();

@@ -7,6 +7,7 @@
  */
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { lossEffect } from '../database/damage.ts';
 import { Prefix } from '../database/message-keys.ts';
 import { readOrNull } from '../database/synced-file.ts';
 import { suspectedBytes } from './info-log.ts';
@@ -35,22 +36,24 @@ export async function checkLevelFiles(
   damagedTables: DamagedTable[] = [],
 ): Promise<string[]> {
   const current = await readOrNull(join(path, 'CURRENT'));
-  if (current === null) return [`${path}/CURRENT is missing: which files belong to the database is unknown`];
+  if (current === null) return [`${path}/CURRENT is missing, so the files of the database are unknown`];
   const text = current.toString('latin1');
-  if (!/^MANIFEST-\d{6,}\n$/.test(text)) return [`${path}/CURRENT is damaged: it says ${JSON.stringify(text)}`];
+  if (!/^MANIFEST-\d{6,}\n$/.test(text))
+    return [`${path}/CURRENT is damaged: it contains ${JSON.stringify(text)}, expected the name of a MANIFEST file`];
   const manifestPath = join(path, text.trim());
   const names = await readdir(path);
-  if (!names.includes(text.trim())) return [`${path}/CURRENT is damaged: it names ${text.trim()}, which is not there`];
+  if (!names.includes(text.trim())) return [`${path}/CURRENT is damaged: it names ${text.trim()}, which is missing`];
   const manifest = await checkManifest(manifestPath);
   if (typeof manifest === 'string') return [manifest];
   const logs = logsOf(names);
   if (manifest.logNumber < 0) return [`${manifestPath} is damaged at its end: it names no write-ahead log`];
   if (!logs.has(manifest.logNumber) && manifest.logNumber !== 0) {
-    return [`${manifestPath} is damaged at its end: it names write-ahead log ${manifest.logNumber}, which is gone`];
+    return [`${manifestPath} is damaged at its end: it names write-ahead log ${manifest.logNumber}, which is missing`];
   }
   const damage = await checkTables(path, manifest.tables(), names, checksEverything, damagedTables);
   const live = [...logs].filter(([number]) => number >= manifest.logNumber);
-  return [...damage, ...(await checkLostCommits(live.map(([, name]) => join(path, name))))];
+  damage.push(...(await checkLostCommits(live.map(([, name]) => join(path, name)))));
+  return damage.length === 0 ? [] : [...damage, lossEffect(path)];
 }
 
 async function checkManifest(path: string): Promise<ManifestState | string> {
@@ -85,7 +88,7 @@ async function checkTables(
   const files = new Map(tableNames.map((name) => [Number.parseInt(name, 10), join(path, name)]));
   const check = async ([number, table]: readonly [number, TableFile]) => {
     const file = files.get(number);
-    if (file === undefined) return { wrong: `table ${number} of ${path} is gone`, table: null };
+    if (file === undefined) return { wrong: `table ${number} of ${path} is missing`, table: null };
     const isSelfChecked = choice !== null && table.smallest[0] === Prefix.spool;
     return {
       wrong: await checkTable(file, table.bytes, isSelfChecked ? () => false : choice),

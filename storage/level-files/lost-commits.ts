@@ -14,8 +14,8 @@ import {
   COMMIT_VALUE_BYTES_MIN,
   type CommitRecord,
   missingCommits,
+  missingText,
   readCommit,
-  runsText,
 } from '../database/commit-record.ts';
 import { VarintReader } from '../database/varint.ts';
 import { type LogRecord, type LogScan, scanLog } from './log-scan.ts';
@@ -56,7 +56,7 @@ export async function checkLostCommits(paths: readonly string[]): Promise<string
   const from = commits[0]!.isAfterDamage ? oldest - 1 : oldest;
   const gaps = missingCommits(commits.map((commit) => ({ ...commit, oldestKept: from })));
   const missing = gaps.filter(([, last]) => commits.find(({ number }) => number > last)?.isAfterDamage);
-  return missing.length === 0 ? [] : [`${bad.join('; ')}: commits ${runsText(missing)} were synced and are gone`];
+  return missing.length === 0 ? [] : [`${bad.join('; ')}: ${missingText(missing)}`];
 }
 
 /**

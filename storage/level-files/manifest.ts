@@ -112,7 +112,8 @@ function readKey(edit: Buffer, reader: VarintReader): Buffer {
   const bytes = reader.number();
   const start = reader.offset;
   reader.skip(bytes);
-  if (bytes < KEY_TAG_BYTES || reader.offset > edit.length) throw new RangeError(`key of ${bytes} bytes at ${start}`);
+  if (bytes < KEY_TAG_BYTES || reader.offset > edit.length)
+    throw new RangeError(`invalid key of ${bytes} bytes at byte ${start}`);
   return edit.subarray(start, start + bytes - KEY_TAG_BYTES);
 }
 

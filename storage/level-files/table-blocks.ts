@@ -118,7 +118,7 @@ export function* readEntries(block: Buffer): Generator<BlockEntry> {
  */
 export function restartsAt(block: Buffer): number {
   const at = block.length - 4 - 4 * (block.length < 8 ? 1 : block.readUInt32LE(block.length - 4));
-  if (at < 0 || at > block.length - 8) throw new RangeError(`no block: ${block.length} bytes`);
+  if (at < 0 || at > block.length - 8) throw new RangeError(`a block of ${block.length} bytes is malformed`);
   return at;
 }
 

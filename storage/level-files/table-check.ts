@@ -3,7 +3,9 @@
  * those in which a flipped byte could remain unnoticed later. Records and body parts are checked by their
  * readers (checksum over key and value, links between records), so a start need not read them.
  */
+
 import { type FileHandle, open } from 'node:fs/promises';
+import { count } from '../../proto/base/count-text.ts';
 import { VarintReader } from '../database/varint.ts';
 import {
   type BlockHandle,
@@ -60,22 +62,23 @@ async function checkOpenTable(file: TableReader, path: string, choice: BlockChoi
   const { size } = file;
   const footer = await file.readAt(size - FOOTER_BYTES, FOOTER_BYTES);
   if (!footer.subarray(HANDLES_BYTES).equals(MAGIC)) {
-    return `table ${path} is damaged: its last bytes are not a table's`;
+    return `table ${path} is damaged: it does not end with the signature of a table`;
   }
   const reader = new VarintReader(footer, 0);
   const metaIndex = readHandle(reader);
   const index = readHandle(reader);
   for (let at = reader.offset; at < HANDLES_BYTES; at++) {
-    if (footer[at] !== 0) return `table ${path} is damaged: byte ${size - FOOTER_BYTES + at} of its footer`;
+    if (footer[at] !== 0) return `table ${path} is damaged: byte ${size - FOOTER_BYTES + at} in its footer is not zero`;
   }
-  if ((await file.readBlock(metaIndex)) === null) return `table ${path} is damaged: its metaindex block`;
+  if ((await file.readBlock(metaIndex)) === null)
+    return `table ${path} is damaged: wrong checksum in its metaindex block`;
   const indexBlock = await file.readBlock(index);
-  if (indexBlock === null) return `table ${path} is damaged: its index block`;
+  if (indexBlock === null) return `table ${path} is damaged: wrong checksum in its index block`;
   let after: Buffer | null = null;
   for (const { last: tagged, handle } of readIndex(contentOf(indexBlock))) {
     const last = tagged.subarray(0, tagged.length - KEY_TAG_BYTES);
     if (choice(after, last) && (await file.readBlock(handle)) === null) {
-      return `table ${path} is damaged: the block of ${handle.bytes} bytes at ${handle.offset}`;
+      return `table ${path} is damaged: wrong checksum in the block of ${handle.bytes} bytes at ${handle.offset}`;
     }
     after = last;
   }
@@ -105,11 +108,11 @@ class TableReader {
    * @throws RangeError if the file is too short
    */
   async readAt(offset: number, bytes: number): Promise<Buffer> {
-    if (offset < 0) throw new RangeError(`shorter than ${bytes} bytes`);
+    if (offset < 0) throw new RangeError(`it is shorter than ${bytes} bytes`);
     if (this.whole !== null && offset + bytes <= this.whole.length) return this.whole.subarray(offset, offset + bytes);
     const buffer = Buffer.allocUnsafe(bytes);
     const { bytesRead } = await this.handle.read(buffer, 0, bytes, offset);
-    if (bytesRead !== bytes) throw new RangeError(`ends ${bytes - bytesRead} bytes too early`);
+    if (bytesRead !== bytes) throw new RangeError(`it ends ${count(bytes - bytesRead, 'byte')} too early`);
     return buffer;
   }
 }

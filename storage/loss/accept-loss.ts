@@ -96,7 +96,7 @@ async function readQueues(kv: KeyValueDatabase, policy: DamagePolicy, gone: Buff
   const queues = new Map<number, QueueWalk>();
   for (const { key, value } of await readAll(kv, Buffer.from([Prefix.queue]), Buffer.from([Prefix.queue + 1]))) {
     if (key.length !== QUEUE_KEY_BYTES) {
-      policy.onLoss(`the counters of a queue are damaged: ${key.toString('hex')}`, null);
+      policy.onLoss(`the counters of an unknown queue are damaged (key ${key.toString('hex')})`, null);
       gone.push(key);
     } else if (isSealed(key, value)) queues.set(queueIdOf(key), walkFrom(readQueueState(value)));
     else queues.set(queueIdOf(key), uncounted());
@@ -176,7 +176,10 @@ async function walkRecord(
   pair: KeyValue,
 ): Promise<boolean> {
   if (pair.key.length !== RECORD_KEY_BYTES) {
-    policy.onLoss(`a record of some queue is damaged: ${pair.key.toString('hex')}`, null);
+    policy.onLoss(
+      `record ${pair.key.toString('hex')} of an unknown queue is damaged: confirmed messages may be lost`,
+      null,
+    );
     return false;
   }
   const queueId = queueIdOf(pair.key);

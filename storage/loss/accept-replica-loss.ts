@@ -19,9 +19,9 @@ import { eachPair, isRemovedRow, putPages, RangeKind, readHead, readPages } from
 const HEAD_KEY_BYTES = 7;
 /** The kinds of rows of a replica, each with a description of what is lost if such a row is damaged. */
 const ROWS: readonly (readonly [Prefix, keyBytes: number, what: string])[] = [
-  [Prefix.operations, 13, 'a settle may be lost: its messages come again'],
-  [Prefix.publishers, 13, 'a publisher is forgotten: what it repeats comes twice'],
-  [Prefix.replicaRanges, 14, 'what it lacks is not known'],
+  [Prefix.operations, 13, 'acknowledged messages may be delivered again'],
+  [Prefix.publishers, 13, 'a message that is sent again after a failover may be stored twice'],
+  [Prefix.replicaRanges, 14, 'the replica may lack confirmed messages without knowing it'],
 ];
 
 /**
@@ -38,13 +38,16 @@ export async function acceptReplicaLoss(kv: KeyValueDatabase, policy: DamagePoli
     }
     batch.delete(key);
     const queueId = key.length < HEAD_KEY_BYTES ? null : queueIdOf(key);
-    policy.onLoss(`queue ${queueId}: the head of its replica is damaged: settles may be lost`, queueId);
+    policy.onLoss(
+      `queue ${queueId}: the state of its replica is damaged: acknowledged messages may be delivered again`,
+      queueId,
+    );
   });
   for (const [prefix, keyBytes, what] of ROWS) {
     await eachPair(kv, prefix, ({ key, value }) => {
       const queueId = key.length < HEAD_KEY_BYTES ? null : queueIdOf(key);
       const isWhole = key.length === keyBytes && isSealed(key, value);
-      if (!isWhole) policy.onLoss(`queue ${queueId}: a row of its replica is damaged: ${what}`, queueId);
+      if (!isWhole) policy.onLoss(`queue ${queueId}: a record of its replica is damaged: ${what}`, queueId);
       if (!isWhole || !replicas.has(queueIdOf(key))) batch.delete(key);
     });
   }

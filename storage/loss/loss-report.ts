@@ -5,6 +5,7 @@
  * some of these messages may have been consumed before.
  */
 
+import { count } from '../../proto/base/count-text.ts';
 import type { DamagePolicy } from '../database/damage.ts';
 import type { QueueWalk } from './accept-loss.ts';
 
@@ -16,6 +17,7 @@ export class LaneLoss {
   readonly countBefore: number;
   private readonly ranges: string[] = [];
   private rangeCount = 0;
+  private positionCount = 0;
   private readonly records: string[] = [];
   private recordCount = 0;
 
@@ -28,6 +30,7 @@ export class LaneLoss {
   }
 
   addPositions(first: number, last: number): void {
+    this.positionCount += last - first + 1;
     if (this.rangeCount++ < NAMED_MAX) this.ranges.push(first === last ? `${first}` : `${first} to ${last}`);
   }
 
@@ -37,31 +40,34 @@ export class LaneLoss {
 
   text(): string {
     const parts: string[] = [];
-    if (this.rangeCount > 0) parts.push(`positions ${listed(this.ranges, this.rangeCount)}`);
-    if (this.recordCount > 0) parts.push(`damaged records ${listed(this.records, this.recordCount)}`);
+    if (this.rangeCount > 0)
+      parts.push(`${this.positionCount === 1 ? 'position' : 'positions'} ${listed(this.ranges, this.rangeCount)}`);
+    if (this.recordCount > 0)
+      parts.push(`damaged ${this.recordCount === 1 ? 'record' : 'records'} ${listed(this.records, this.recordCount)}`);
     return parts.length === 0 ? '' : ` (${parts.join('; ')})`;
   }
 }
 
-function listed(named: readonly string[], count: number): string {
-  return count > named.length ? `${named.join(', ')} and ${count - named.length} more` : named.join(', ');
+function listed(named: readonly string[], total: number): string {
+  return total > named.length ? `${named.join(', ')} and ${total - named.length} more` : named.join(', ');
 }
 
 function countsText(isCounted: boolean, lost: number, countBefore: number): string {
-  if (!isCounted) return 'messages are lost';
-  if (lost >= 0) return `${lost} of ${countBefore} messages are lost`;
-  return `${-lost} messages that were consumed come again`;
+  if (!isCounted) return 'messages on this node are lost, even if they were confirmed';
+  const areLost = lost === 1 ? 'is lost, even if it was confirmed' : 'are lost, even if they were confirmed';
+  if (lost >= 0) return `${lost} of ${count(countBefore, 'message')} on this node ${areLost}`;
+  return `${count(-lost, 'acknowledged message')} will be delivered again`;
 }
 
 /** Reports one sentence for each lane with a loss, and one if the counters are damaged. */
 export function tellQueueLoss(policy: DamagePolicy, queueId: number, queue: QueueWalk): void {
   if (!queue.isCounted) {
     const found = [...queue.lanes.values()].reduce((sum, lane) => sum + lane.state.count, 0);
-    const text = `its counters were damaged or gone: ${found} messages were found, consumed ones may be among them`;
+    const text = `its counters were damaged or missing: found ${count(found, 'message')}; acknowledged messages may be delivered again`;
     policy.onLoss(`queue ${queueId}: ${text}`, queueId);
   }
   if (queue.pagesLost > 0) {
-    const text = `${queue.pagesLost} pages of what was consumed are damaged: those messages come again`;
+    const text = `damage in ${count(queue.pagesLost, 'record')} of acknowledgements: acknowledged messages will be delivered again`;
     policy.onLoss(`queue ${queueId}: ${text}`, queueId);
   }
   for (const [number, { state, loss }] of queue.lanes) {

@@ -139,9 +139,9 @@ export class ChainReader {
     if (before <= this.known || this.chain.settled.covers(this.known + 1, before)) return;
     // The gap may belong to a range that is being settled and whose exact edges are not known yet.
     if (this.chain.roughs.some(({ first, last }) => first <= before && last > this.known)) return;
-    const where = key === null ? 'at the end of the lane' : `before record ${key.toString('hex')}`;
+    const where = key === null ? 'at its end' : `before record ${key.toString('hex')}`;
     throw new DamageError(
-      `messages between positions ${this.known + 1} and ${before} of lane ${this.chain.lane} are gone ${where} (keys ${this.chain.records.head.toString('hex')}...)`,
+      `stored messages between positions ${this.known + 1} and ${before} are missing (lane ${this.chain.lane}, ${where}, keys ${this.chain.records.head.toString('hex')}...)`,
     );
   }
 
@@ -228,9 +228,9 @@ export class ChainReader {
  */
 export function openRecord(chain: Chain, pair: KeyValue): RecordReader {
   if (!isSealed(pair.key, pair.value)) throw damagedRecord(pair.key, 'wrong checksum');
-  if (pair.key.length !== chain.records.head.length + 6) throw damagedRecord(pair.key, 'a key of this length is none');
+  if (pair.key.length !== chain.records.head.length + 6) throw damagedRecord(pair.key, 'its key has the wrong length');
   const reader = new RecordReader(pair.value);
-  if (reader.count === 0) throw damagedRecord(pair.key, 'no messages in it');
+  if (reader.count === 0) throw damagedRecord(pair.key, 'it contains no messages');
   return reader;
 }
 

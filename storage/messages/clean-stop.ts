@@ -37,7 +37,10 @@ export async function readCleanStop(
   const [pair] = await readAll(kv, KEY, keysEnd(KEY));
   if (pair === undefined) return handedOut;
   if (!isSealed(pair.key, pair.value)) {
-    reportDamage(policy, 'message database: its record of the last stop is damaged, all messages may come again');
+    reportDamage(
+      policy,
+      'message database: its record of the last stop is damaged, so all messages may be marked as redelivered',
+    );
     const batch = new WriteBatch();
     batch.delete(KEY);
     await writeNow(kv, batch);

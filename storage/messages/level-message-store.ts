@@ -420,7 +420,7 @@ async function readStates(
   }
   await decodeEach(await readAll(kv, settled, keysEnd(settled)), (pair) => {
     if (!isSealed(pair.key, pair.value)) {
-      throw new DamageError(`message database: settled ranges ${pair.key.toString('hex')} are damaged`);
+      throw new DamageError(`message database: record ${pair.key.toString('hex')} of acknowledgements is damaged`);
     }
     const lane = states.get(queueIdOf(pair.key))?.lanes.find((state) => state.lane === pair.key[7]);
     if (lane?.settled.isPaged) readPage(pair.value, lane.settled, pair.key.readUIntBE(8, 6));
@@ -437,5 +437,7 @@ async function requireCounters(kv: KeyValueDatabase, states: ReadonlyMap<number,
   if (uncounted.size === 0) return;
   const named = [...uncounted].slice(0, 8).join(', ');
   const which = uncounted.size > 8 ? `${named} and ${uncounted.size - 8} more` : named;
-  throw new DamageError(`message database: the counters of queues that have messages are gone: queue ${which}`);
+  throw new DamageError(
+    `message database: the counters of ${uncounted.size === 1 ? 'queue' : 'queues'} ${which} are missing`,
+  );
 }

@@ -5,6 +5,7 @@
  * A power failure may lose an unsynced commit and keep a later one. So the commit that creates a record is synced. A lost
  * deletion leaves more records than were counted, which is not damage.
  */
+import { count } from '../../proto/base/count-text.ts';
 import { type DamagePolicy, reportDamage } from '../database/damage.ts';
 import type { Census } from '../database/database.ts';
 import type { WriteBatch } from '../database/key-value.ts';
@@ -25,7 +26,10 @@ export class QueueCensus implements Census {
   require(counted: number, policy: DamagePolicy): void {
     const gone = counted - this.queueIds.size;
     if (gone <= 0) return;
-    reportDamage(policy, `message database: the counters and all messages of ${gone} of ${counted} queues are gone`);
+    reportDamage(
+      policy,
+      `message database: all messages of ${gone} of ${count(counted, 'queue')} are lost, even if they were confirmed`,
+    );
   }
 
   countAfter(batch: WriteBatch): number {

@@ -8,6 +8,7 @@
  * - Entries above them, and rows that the node can work without, are lost and reported.
  * - Any other damage prevents the start.
  */
+import { count } from '../../proto/base/count-text.ts';
 import { isSealed } from '../database/checksum.ts';
 import { type DamagePolicy, fatalDamage, reportDamage } from '../database/damage.ts';
 import type { KeyValue, KeyValueDatabase } from '../database/key-value.ts';
@@ -60,7 +61,7 @@ async function loadWhatIsLeft(kv: KeyValueDatabase, policy: DamagePolicy, canBeL
   const rowPairs = await readAll(kv, Buffer.from([ROW_PREFIX]), Buffer.from([ROW_PREFIX + 1]));
   if (extentPair === null && (entryPairs.length > 0 || rowPairs.length > 0)) {
     throw fatalDamage(
-      `metadata log: its extent is gone, ${entryPairs.length} entries and ${rowPairs.length} rows are there`,
+      `metadata log: the record of its first and last entry is missing (found ${count(entryPairs.length, 'entry', 'entries')} and ${count(rowPairs.length, 'row')})`,
     );
   }
   const extent = extentPair === null ? newExtent() : readExtent(extentPair.value);
@@ -109,7 +110,7 @@ function loadEntries(
   while (first > extent.firstIndex && found.has(first - 1)) first--;
   if (first > extent.firstIndex) {
     const missing = first - 1;
-    reportDamage(policy, `metadata log: entry ${missing} of ${extent.firstIndex} to ${extent.lastIndex} is gone`);
+    reportDamage(policy, `metadata log: entry ${missing} of ${extent.firstIndex} to ${extent.lastIndex} is missing`);
     first = cutLog(found, extent, hardState, policy);
   }
   const entries: RaftEntry[] = [];
@@ -138,7 +139,7 @@ function cutLog(
   let first = last + 1;
   while (first > extent.firstIndex && found.has(first - 1)) first--;
   if (first > extent.firstIndex) {
-    const text = `entries ${extent.firstIndex} to ${first - 1} are dropped, what they changed is kept`;
+    const text = `entries ${extent.firstIndex} to ${first - 1} are dropped; their changes were already applied and are kept`;
     policy.onLoss(`metadata log: ${text}`, null);
     extent.compactedTerm = found.get(first - 1)?.term ?? found.get(first)?.term ?? hardState?.term ?? 0;
     extent.firstIndex = first;
@@ -174,7 +175,7 @@ function loadRows(
     rows.set(name, readRowValue(value));
   }
   if (pairs.length !== extent.rows) {
-    throw fatalDamage(`metadata: ${pairs.length} rows are there, ${extent.rows} were written`);
+    throw fatalDamage(`metadata: found ${count(pairs.length, 'row')}, expected ${extent.rows}`);
   }
   return tables;
 }

@@ -169,7 +169,7 @@ export async function readLive(
       if (skipped !== null && (missing >= 0 || !isSurveyed)) throw skipped;
       damage ??= skipped;
       if (missing >= 0 && read.version === versionOf(chains)) {
-        throw new DamagedRecord(`the record with position ${missing} of lane ${chain.lane} is gone`);
+        throw new DamagedRecord(`the stored message at position ${missing} is missing (lane ${chain.lane})`);
       }
     }
     for (const one of found) if (one.chain.ownParts.has(one.position)) await addTail(db, one);

@@ -6,6 +6,7 @@
  * If damage is accepted, every record is read. If it is accepted or another replica can repair it, lost positions become
  * holes, and a sync is open (rule 45).
  */
+import { count } from '../../proto/base/count-text.ts';
 import { PositionSet } from '../../proto/base/position-set.ts';
 import { Operation } from '../../proto/entry/operation.ts';
 import { isNoSpace } from '../database/key-value.ts';
@@ -166,7 +167,9 @@ export class Recovery {
   }
 
   private lose(file: Segment, what: string, lost: PositionSet): void {
-    const range = lost.isEmpty ? '' : `: ${lost.size} entries from position ${lost.first(0)} on are lost`;
+    const range = lost.isEmpty
+      ? ''
+      : `: confirmed messages may be lost (${count(lost.size, 'chunk')} from position ${lost.first(0)} on)`;
     this.report(file.name, what + range);
     this.state.lose(lost);
   }

@@ -121,7 +121,7 @@ export class SegmentStore implements WriterHost, LogHost, Flushable {
     if (list.saved !== null) return list.saved;
     const what = `${files.path}/${LIST_NAME} is ${sizes.has(LIST_NAME) ? 'damaged' : 'missing'}`;
     this.onLoss(
-      sizes.size > 0 ? what : `${files.path} is missing or empty: the messages of all streams are gone`,
+      sizes.size > 0 ? what : `${files.path} is missing or empty: the messages of all streams are lost`,
       null,
     );
     return this.expected.queueIds();

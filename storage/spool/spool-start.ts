@@ -2,6 +2,7 @@
  * Reads and checks the state of the spool when its database is opened. It reads the counts, the keys of the newest
  * values, and one reference for each lane, so a large backlog hardly delays the start.
  */
+import { count } from '../../proto/base/count-text.ts';
 import { isSealed } from '../database/checksum.ts';
 import { DamageError, type KeyValue, type KeyValueDatabase } from '../database/key-value.ts';
 import { keysEnd, Prefix } from '../database/message-keys.ts';
@@ -27,7 +28,8 @@ const COPIES_START = Buffer.of(Prefix.spoolCopies);
 export async function loadSpool(kv: KeyValueDatabase, path: string): Promise<SpoolSpace> {
   const space = new SpoolSpace();
   for (const { key, value } of await readAll(kv, NEXT_KEY, keysEnd(NEXT_KEY))) {
-    if (!isSealed(key, value)) throw new DamageError(`${path}: the row ${key.toString('hex')} of the spool is damaged`);
+    if (!isSealed(key, value))
+      throw new DamageError(`${path}: the row ${key.toString('hex')} with counters of the stored backlogs is damaged`);
     if (key.equals(NEXT_KEY)) space.nextPlace = readNext(value);
     else space.sections.set(numberOf(key), readSection(value));
   }
@@ -35,14 +37,14 @@ export async function loadSpool(kv: KeyValueDatabase, path: string): Promise<Spo
     const gone = liveCount - (await keysIn(kv, ...sectionRange(number, space.nextPlace))).length;
     if (gone > 0)
       throw new DamageError(
-        `${path}: ${gone} of the latest records of backlogs were synced and are gone from its newest .log or .ldb files`,
+        `${path}: its newest .log or .ldb files lack ${count(gone, 'synced record')}; confirmed messages may be lost`,
       );
   }
   for await (const { key, value } of lastCopies(kv)) {
     space.notePosition(key.subarray(1));
     // The value would be taken for an orphan, and deleted.
     if ((readReference(key, value)?.place ?? -1) >= space.nextPlace) {
-      throw new DamageError(`${path}: the counts of the spool are gone or outdated`);
+      throw new DamageError(`${path}: the counters of the stored backlogs are missing or outdated`);
     }
   }
   return space;

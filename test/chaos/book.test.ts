@@ -133,10 +133,10 @@ for (const [fault, excusedAfter] of [
 
 test('lost links and changes of leader are found in the log of a node, with their times', () => {
   const log = [
-    'the link with rabbit@b is down: nothing was heard of rabbit@a for 600 ms',
+    'the link with rabbit@b is down: nothing was received from rabbit@a for 600 ms',
     'linked with rabbit@b',
-    'other leaders for 1 queues of rabbit@b: its disk takes no writes, or its links lose data',
-    'nodes lead unevenly many queues: 2 of 5 get another leader',
+    'moving the leadership of 1 queue away from rabbit@b: the node is sick, or its links lose data',
+    'the leaders of queues are unevenly spread: moving 2 of 5 to other nodes',
   ].map((msg, hours) => JSON.stringify({ level: 'warn', time: Date.now() + hours * 3_600_000, msg }));
   assert.deepEqual(
     faultTimesIn(log.join('\n')).map((atMs) => Math.round(Math.abs(atMs - performance.now()) / 3_600_000)),

@@ -61,7 +61,7 @@ async function damage(node: ChaosNode, text: string): Promise<string> {
   }
   return patiently(READY_MS, async () => {
     node.checkRunning();
-    const [said] = /damaged records were deleted, [1-9]\d* messages are fetched again/.exec(log()) ?? [];
+    const [said] = /damaged records were deleted; fetching [1-9]\d* messages? from the leader/.exec(log()) ?? [];
     if (said === undefined) throw new Error(`${node.name} has not repaired the message: ${node.lastWords()}`);
     await node.control('scrub'); // it fails while a table or a record is damaged
     return said;

@@ -74,10 +74,7 @@ test('a backup of three nodes goes to one node and back, while leaders are kille
   const back = await backup(single);
 
   nodes[0] = await cluster.restarted(nodes[0]!);
-  assert.match(
-    (await restore(nodes[1]!, back)).errors,
-    /not from this backup are in queues (?=.*'long')(?=.*'stream')/,
-  );
+  assert.match((await restore(nodes[1]!, back)).errors, /queues (?=.*'long')(?=.*'stream').* are not empty/);
   const onSecond = await channelOf(nodes[1]!);
   for (const queue of ['long', 'large', 'stream']) await onSecond.deleteQueue(queue);
   const onThird = await channelOf(nodes[2]!);

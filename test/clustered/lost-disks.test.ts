@@ -7,7 +7,7 @@ import { bodies, PATIENT_CLUSTER, publish, take } from './support/local-cluster.
 import { Machine } from './support/machine.ts';
 
 const NAMES = ['a@localhost', 'b@localhost', 'c@localhost'];
-const WAITS = /has shown that a cluster exists: waiting for one of its members/;
+const WAITS = /has reported that a cluster exists: waiting for one of its members/;
 
 test('two nodes that have lost their disks found no second cluster', async (context) => {
   const settings = ['prometheus.tcp.port=0', 'prometheus.tcp.ip=127.0.0.1'];

@@ -18,7 +18,7 @@ import { flipText, intoTables } from '../support/storage/table-files.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 
 const MESSAGES = 500;
-const RESTORE = /nothing starts without it: put a backup of the whole directory in its place/;
+const RESTORE = /the node cannot start without this data: replace the whole directory with a backup/;
 
 const LATEST_COMMITS = process.platform === 'linux' ? 'journal' : '.log';
 
@@ -79,7 +79,7 @@ const CASES: readonly {
     },
     refused: null,
     accepted: [
-      /damage accepted: queue \d+: \d+ of 500 messages are lost \(positions \d+ to \d+; damaged records 6d[0-9a-f]+\) \(queue 'orders' in vhost '\/'\)/,
+      /damage accepted: queue \d+: \d+ of 500 messages on this node are lost, even if they were confirmed \(positions \d+ to \d+; damaged record 6d[0-9a-f]+\) \(queue 'orders' in vhost '\/'\)/,
     ],
     orders: -1,
     hasBills: true,
@@ -87,10 +87,11 @@ const CASES: readonly {
   {
     name: 'a flipped byte in the latest commits',
     damage: (data) => flip(join(data, 'messages'), LATEST_COMMITS, (bytes) => bytes.indexOf('order 120 ')),
-    refused: /were synced and are gone.*; --accept-damage starts without what is lost/,
+    refused:
+      /the synced commits? .* missing; confirmed messages may be lost; --accept-damage starts the node without the lost data/,
     accepted: [
-      /damage accepted: .*were synced and are gone/,
-      /damage accepted: queue \d+: \d+ of 500 messages are lost .*'orders'/,
+      /damage accepted: .*the synced commits? .* missing; confirmed messages may be lost/,
+      /damage accepted: queue \d+: \d+ of 500 messages on this node are lost, .*'orders'/,
     ],
     orders: -1,
     hasBills: true,
@@ -100,17 +101,17 @@ const CASES: readonly {
     damage: (data) => {
       for (const name of ['disk-id', 'incarnation', 'version']) rmSync(join(data, name));
     },
-    refused:
-      /holds raft, messages, node-name.* but no disk-id, incarnation, version; --accept-damage starts without what/,
-    accepted: [/the databases say [0-9a-f]{32}/, /starts are counted from \d{10} on/],
+    refused: /holds raft, messages, node-name.* but no disk-id, incarnation, version; --accept-damage starts the node/,
+    accepted: [/the databases have the disk id [0-9a-f]{32}/, /the count continues from \d{10}/],
     orders: MESSAGES,
     hasBills: true,
   },
   {
     name: 'messages/ is gone',
     damage: (data) => rmSync(join(data, 'messages'), { recursive: true }),
-    refused: /but no messages: all messages are gone; --accept-damage starts without what is lost/,
-    accepted: [/damage accepted: .*all messages are gone/],
+    refused:
+      /but no messages: the messages of all queues on this node are lost; --accept-damage starts the node without the lost data/,
+    accepted: [/damage accepted: .*the messages of all queues on this node are lost/],
     orders: 0,
     hasBills: true,
   },
@@ -122,8 +123,8 @@ const CASES: readonly {
         if (name.endsWith('.ldb')) rmSync(join(data, 'messages', name));
       }
     },
-    refused: /table \d+ of .*messages is gone.*; --accept-damage starts without what is lost/,
-    accepted: [/damage accepted: table \d+ of .*messages is gone/],
+    refused: /table \d+ of .*messages is missing.*; --accept-damage starts the node without the lost data/,
+    accepted: [/damage accepted: table \d+ of .*messages is missing/],
     orders: 0,
     hasBills: true,
   },
@@ -133,10 +134,11 @@ const CASES: readonly {
       await intoTables(join(data, 'raft'));
       flip(join(data, 'raft'), '.ldb', (bytes) => bytes.lastIndexOf('"name":"bills"'));
     },
-    refused: /raft\/\d+\.ldb is damaged: .*; --accept-damage starts without what is lost, if the rest is enough/,
+    refused:
+      /raft\/\d+\.ldb is damaged: .*; --accept-damage starts the node without the lost data, if enough metadata is left/,
     accepted: [
       /the row \[.*bills.*\] of queues has a wrong checksum/,
-      /the row .*of bindings goes too: its queue 'bills' in vhost '\/' is lost/,
+      /the row .*of bindings is deleted too: its queue 'bills' in vhost '\/' is lost/,
     ],
     orders: MESSAGES,
     hasBills: false,

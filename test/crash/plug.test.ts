@@ -81,8 +81,12 @@ test(`backlogs in the spool survive ${ROUNDS} power failures`, { skip: whyNot },
  */
 const LIARS = [
   ['messages', /confirmed messages are lost|messages came back/, ['--accept-damage']],
-  ['journal', /confirmed messages are lost|messages came back|are gone/, []],
-  ['raft', /was declared and is lost|was deleted and came back|are gone|nothing starts without it/, []],
+  ['journal', /confirmed messages are lost|messages came back|confirmed messages may be lost/, []],
+  [
+    'raft',
+    /was declared and is lost|was deleted and came back|definitions may be lost|cannot start without this data/,
+    [],
+  ],
 ] as const;
 
 for (const [unsynced, loss, words] of isLongRun ? LIARS : []) {

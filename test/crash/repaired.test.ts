@@ -84,11 +84,11 @@ for (const database of DATABASES) {
       const data = temporaryFolder('data');
       cpSync(original, data, { recursive: true });
       rmSync(join(data, database, nameIn(join(data, database), database)));
-      await assert.rejects(start(data, false), /--accept-damage starts without what is lost/);
+      await assert.rejects(start(data, false), /--accept-damage starts the node without the lost data/);
       for (const acceptDamage of [true, false, true]) {
         const warren = await start(data, acceptDamage);
         assert.equal(await warren.stop(), 0);
-        assert.doesNotMatch(warren.output, /messages are lost|table .* is damaged/);
+        assert.doesNotMatch(warren.output, /on this node (is|are) lost|table .* is damaged/);
       }
       const last = await start(data, false);
       const channel = await channelOf(last);

@@ -100,7 +100,7 @@ test('damage is named, and after --accept-damage a stream continues with new off
   await node.kill();
 
   rmSync(pathOf(3));
-  await assert.rejects(started(t, dataDir), /-3\.segment of stream \d+ is missing.*--accept-damage starts without/);
+  await assert.rejects(started(t, dataDir), /-3\.segment of stream \d+ is missing.*--accept-damage starts the node/);
   node = await started(t, dataDir, ['--accept-damage']);
   assert.match(node.output, /damage accepted: .*-3\.segment of stream \d+ is missing.*queue .*log/);
   assert.deepEqual(await readAll(node.address), [...[0, 1, 2, 3, 5].map((number) => [number, number]), [9, -1]]);
@@ -109,7 +109,7 @@ test('damage is named, and after --accept-damage a stream continues with new off
   for (const name of readdirSync(folder)) if (name !== 'list') rmSync(join(folder, name));
   await assert.rejects(started(t, dataDir), /state of stream \d+ is missing, and so are its segments/);
   rmSync(folder, { recursive: true });
-  await assert.rejects(started(t, dataDir), /streams is missing or empty: the messages of all streams are gone/);
+  await assert.rejects(started(t, dataDir), /streams is missing or empty: the messages of all streams are lost/);
 });
 
 test('on a full disk, appends wait until another stream is deleted', { skip: reasonNotToMount() }, async (t) => {

@@ -118,7 +118,7 @@ test('empty nodes that have heard of a cluster from an empty node found none whe
   messenger.kill();
   world.run(20_000);
   assert.equal(world.clusterIds.size, 1);
-  assert.match(world.lastWaiting, /^[b-e]@h has shown that a cluster exists/);
+  assert.match(world.lastWaiting, /^[b-e]@h has reported that a cluster exists/);
 });
 
 test('if one of two nodes is lost, the other continues after force_boot and has all confirmed changes', () => {

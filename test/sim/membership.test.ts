@@ -225,7 +225,7 @@ test('a node with another disk cannot use the name of a connected node', () => {
   twin.loseDisk();
   world.start(twin, nodes);
   world.runUntil(() => world.refused.length > 0, 10_000, 'the refusal');
-  assert.match(world.refused[0]!, /^c@h is connected with another disk/);
+  assert.match(world.refused[0]!, /^another node with the name c@h is running/);
 });
 
 test('if one of two nodes loses its disk, the other refuses changes, and the error says why', () => {

@@ -34,7 +34,8 @@ function hasQueue(world: MetadataWorld, node: SimNode, name: string): boolean {
   return world.partOf(node)!.member.metadata.view.get('queues', rowKey('/', name)) !== null;
 }
 
-const OLDER = /^the disk [0-9a-f]{32} of c@h is an older copy of its data directory: .*; put the latest one back; or /;
+const OLDER =
+  /^the disk [0-9a-f]{32} of c@h is an older copy of its data directory: .*; restore the latest data directory, or /;
 
 /** Starts `node`, which must end by itself. */
 function startInVain(world: MetadataWorld, node: SimNode, nodes: Three, reason = OLDER): void {
@@ -298,7 +299,7 @@ function joinedLater(seed: number) {
 }
 
 const FORMER =
-  /^the disk [0-9a-f]{32} of c@h is from before it joined the cluster a@h: .*; put the latest one back; or /;
+  /^the disk [0-9a-f]{32} of c@h is from before it joined the cluster a@h: .*; restore the latest data directory, or /;
 
 test('a node does not serve with a disk copy from before it joined the cluster', () => {
   for (let seed = 1; seed <= 10; seed++) {

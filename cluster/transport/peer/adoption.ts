@@ -44,12 +44,12 @@ export class Adoption {
    */
   onStep(link: PeerLink, message: LinkMessage): void {
     const isOurs = this.isOurs(link);
-    if (link.isUp) throw new RangeError(`the step ${message.step} on a link that is up`);
+    if (link.isUp) throw new RangeError(`unexpected handshake step '${message.step}' on an established link`);
     if (message.step === 'ready' && !link.isDialed) this.consider(link);
     else if (message.step === 'held' && isOurs && link.askedToken !== '') this.onHeld(link, message.isHeld);
     else if (message.step === 'adopt' && !isOurs) this.host.takeUp(link);
     else if (message.step === 'holds' && !isOurs) this.answer(link, message.linkToken);
-    else throw new RangeError(`the step ${message.step}, which is not that node's to make`);
+    else throw new RangeError(`unexpected handshake step '${message.step}' from that end of the link`);
   }
 
   private ask(link: PeerLink, linkToken: string): void {

@@ -110,7 +110,7 @@ export class PeerConnections {
   }
 
   get codec(): LinkCodec {
-    invariant(this.parts !== null, 'there is a link before what it is made of was loaded');
+    invariant(this.parts !== null, 'the module for links is loaded before the first link');
     return this.parts.codec;
   }
 
@@ -125,7 +125,7 @@ export class PeerConnections {
     this.state = 'stopped';
     for (const dialer of this.dialers.values()) dialer.stop();
     this.dialers.clear();
-    for (const link of this.candidates) link.end('stopping', `${this.options.node.name} stops`);
+    for (const link of this.candidates) link.end('stopping', `${this.options.node.name} is stopping`);
     this.pairing?.stop();
     await this.server?.stop();
   }
@@ -142,7 +142,7 @@ export class PeerConnections {
     // An error means that a file of the installation can't be read. That must not abort the node's start.
     this.open().then(
       () => this.startDialers(),
-      (error: unknown) => this.options.log('warn', `what links nodes can't be loaded: ${String(error)}`),
+      (error: unknown) => this.options.log('warn', `cannot load the module for links between nodes: ${String(error)}`),
     );
   }
 
@@ -212,10 +212,11 @@ export class PeerConnections {
       allowsPlain: this.options.allowsPlain === true,
       pendingMax: this.timings.pendingMax,
       pendingMs: this.timings.handshakeMs,
-      onCrowd: (max) => log('warn', `${max} connections to the port for nodes prove nothing: the oldest are dropped`),
+      onCrowd: (max) =>
+        log('warn', `${max} connections to the cluster port have not authenticated: closing the oldest ones`),
       onTool: this.options.onTool ?? null,
       onStream: (stream, isBulk) => this.greet(stream, isBulk),
-      onFault: (error) => log('warn', `the port for nodes takes no more connections: ${error.message}`),
+      onFault: (error) => log('warn', `the cluster port cannot accept connections: ${error.message}`),
     });
     this.server = server;
     // The certificate may have been renewed while the port was being opened.
@@ -294,7 +295,7 @@ export class PeerConnections {
     if (isThere) {
       this.tellRefused(`to ${where}`, card === null ? where : `${card.name} (${where})`, refusal, card);
     } else {
-      this.refusals.tell('info', `to ${where}`, `no node at ${where} yet: ${plainReason(refusal.text)}; trying on`);
+      this.refusals.tell('info', `to ${where}`, `no node at ${where} yet: ${plainReason(refusal.text)}; retrying`);
     }
     if (refusal.reason === 'lossy') dialer.onLossy();
     else dialer.onFailed(isThere && !isQuiet(refusal));

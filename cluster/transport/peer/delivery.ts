@@ -65,7 +65,9 @@ export class Delivery {
    */
   onReceived(messages: number): void {
     if (messages < this.deliveredMessages) {
-      throw new RangeError(`${messages} messages received after ${this.deliveredMessages}`);
+      throw new RangeError(
+        `the count of received messages is ${messages}, expected at least ${this.deliveredMessages}`,
+      );
     }
     if (messages > this.deliveredMessages) this.stalledChecks = 0;
     this.deliveredMessages = messages;

@@ -116,7 +116,7 @@ abstract class LinkHandshake implements StreamSink {
   }
 
   protected unexpected(message: LinkMessage): void {
-    this.refuse(malformed(this.own.name, new RangeError(`the step ${message.step}, which is not the next one`)));
+    this.refuse(malformed(this.own.name, new RangeError(`handshake step '${message.step}' is out of order`)));
   }
 
   protected passed(card: PeerCard, linkToken: string, isBulk: boolean): void {

@@ -42,7 +42,7 @@ export class PeerInbox {
    * @throws RangeError for a message that no outbox creates
    */
   push(message: Buffer): void {
-    if (message.length < FRAME_HEADER_BYTES) throw new RangeError(`a message of ${message.length} bytes`);
+    if (message.length < FRAME_HEADER_BYTES) throw new RangeError(`a message of ${message.length} bytes is too short`);
     const kind = message[0]!;
     if (this.partial !== null && kind !== FrameKind.part) {
       throw new RangeError(`a message of kind ${kind} in the middle of a frame in parts`);
@@ -72,7 +72,7 @@ export class PeerInbox {
 
   private addPart(message: Buffer): void {
     check(message, PART_FORMAT);
-    if (message.length <= PART_HEADER_BYTES) throw new RangeError(`a part of ${message.length} bytes`);
+    if (message.length <= PART_HEADER_BYTES) throw new RangeError(`a part of ${message.length} bytes is too short`);
     const total = message.readUInt32BE(MESSAGE_HEADER_BYTES);
     const offset = message.readUInt32BE(MESSAGE_HEADER_BYTES + 4);
     if (total > LINK_FRAME_BYTES_MAX || total <= MESSAGE_BYTES_MAX) {
@@ -95,7 +95,7 @@ export class PeerInbox {
 
 function check(message: Buffer, format: number): void {
   if (message[1] !== format) throw new RangeError(`kind ${message[0]} in format ${message[1]}, expected ${format}`);
-  if (message.length < MESSAGE_HEADER_BYTES) throw new RangeError(`a message of ${message.length} bytes`);
+  if (message.length < MESSAGE_HEADER_BYTES) throw new RangeError(`a message of ${message.length} bytes is too short`);
   if (message.readUInt32BE(2) === sumOf(message)) return;
-  throw new RangeError(`a message of ${message.length} bytes was changed on the way: its sum is wrong`);
+  throw new RangeError(`a message of ${message.length} bytes was damaged in transit: its checksum is wrong`);
 }

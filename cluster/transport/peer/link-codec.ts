@@ -115,7 +115,7 @@ export class LinkCodec {
    */
   decode(bytes: Uint8Array): LinkMessage {
     if (bytes.length > LINK_MESSAGE_BYTES_MAX) {
-      throw new RangeError(`a link message of ${bytes.length} bytes, at most ${LINK_MESSAGE_BYTES_MAX} are taken`);
+      throw new RangeError(`a link message of ${bytes.length} bytes, expected at most ${LINK_MESSAGE_BYTES_MAX}`);
     }
     if (bytes[0] !== FrameKind.link || bytes[1] !== LINK_FORMAT) {
       throw new RangeError(`a message of kind ${bytes[0]} and format ${bytes[1]} where a link message was expected`);
@@ -217,7 +217,8 @@ function cardOf(message: Fields): PeerCard {
   const fields = messageField(message, 'identity');
   const protocolMin = countField(fields, 'protocolMin');
   const protocolMax = countField(fields, 'protocolMax');
-  if (protocolMin > protocolMax) throw new RangeError(`protocol versions from ${protocolMin} to ${protocolMax}`);
+  if (protocolMin > protocolMax)
+    throw new RangeError(`the lowest protocol version ${protocolMin} is above the highest, ${protocolMax}`);
   const clusterId = stringField(fields, 'clusterId');
   if (clusterId !== '') wordField(fields, 'clusterId');
   return {

@@ -78,11 +78,11 @@ export class LinkHealth {
     if (this.isSilent(link)) {
       const ms = this.silenceMsOf(nodeId);
       const cause = this.pauses.overloadWithin(ms) ?? 'it is overloaded, paused or cut off';
-      link.end('silence', `nothing was heard of ${name} for ${ms} ms: ${cause}`);
+      link.end('silence', `nothing was received from ${name} for ${ms} ms: ${cause}`);
     } else if (this.isStalled(link)) {
       const ms = this.stalledMsOf(nodeId);
       const cause = this.causeOfLoss(name, ms, 'a firewall dropped it or large packets are lost (check the MTU)');
-      link.end('lossy', `the bulk connection has delivered nothing for ${ms} ms: ${cause}`);
+      link.end('lossy', `the connection for messages has delivered nothing for ${ms} ms: ${cause}`);
     }
   }
 

@@ -32,7 +32,7 @@ export class Pairing {
       return;
     }
     if (other.passed.isBulk === passed.isBulk) {
-      this.refuse(passed, 'two streams of the same kind for one link');
+      this.refuse(passed, 'two connections of the same kind were opened for one link');
       return;
     }
     this.remove(key);
@@ -55,7 +55,7 @@ export class Pairing {
   private giveUp(key: string): void {
     const { passed } = this.waiting.get(key)!;
     this.waiting.delete(key);
-    this.refuse(passed, `only one of the two streams of a link came within ${this.withinMs} ms`);
+    this.refuse(passed, `only one of the two connections of a link was opened within ${this.withinMs} ms`);
   }
 
   private refuse(passed: PassedHandshake, text: string): void {

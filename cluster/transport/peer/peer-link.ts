@@ -120,7 +120,7 @@ export class PeerLink implements Flushable {
    * @param proveWithinMs how long the probes may take
    */
   open(settleWithinMs: number, proveWithinMs: number): void {
-    const tooLate = `the link with ${this.card.name} was not taken up within ${settleWithinMs} ms`;
+    const tooLate = `the link with ${this.card.name} was not established within ${settleWithinMs} ms`;
     this.candidateTimer = setTimeout(() => this.end('timeout', tooLate), settleWithinMs);
     this.control.listen(this.sinkOf(new PeerInbox(this, PeerChannel.control), (reason) => this.closed(reason)));
     this.bulk.listen(this.sinkOf(new PeerInbox(this, PeerChannel.bulk), (reason) => this.bulkClosed(reason)));
@@ -132,10 +132,7 @@ export class PeerLink implements Flushable {
     const judge = (): void => {
       if (this.isProved) return;
       const cause = this.host.causeOfLoss(this.card.name, withinMs, 'check the MTU');
-      this.end(
-        'lossy',
-        `messages of several packets do not arrive on both connections within ${withinMs} ms: ${cause}`,
-      );
+      this.end('lossy', `large test messages did not arrive on both connections within ${withinMs} ms: ${cause}`);
     };
     // Judge later, so that data that arrived during a pause of this process is read first.
     this.provingTimer = setTimeout(() => setImmediate(judge), withinMs);
@@ -207,7 +204,10 @@ export class PeerLink implements Flushable {
   flush(): void {
     if (!this.isOpen) return;
     if (this.isOverfull) {
-      this.end('overflow', `${this.card.name} takes nothing: ${LINK_QUEUE_BYTES_MAX} bytes wait for it`);
+      this.end(
+        'overflow',
+        `${this.card.name} does not read fast enough: ${LINK_QUEUE_BYTES_MAX} bytes are waiting to be sent`,
+      );
       return;
     }
     const control = this.outboxes[PeerChannel.control];
@@ -272,7 +272,7 @@ export class PeerLink implements Flushable {
       const message = this.host.codec.decode(frame);
       if (message.step === 'probe' && this.hasProbes) this.onProbe(channel);
       else if (channel === PeerChannel.control || message.step === 'farewell') this.onLinkMessage(message);
-      else throw new RangeError(`the step ${message.step} on the bulk connection`);
+      else throw new RangeError(`unexpected handshake step '${message.step}' on the connection for messages`);
       return;
     }
     if (!this.isUp) throw new RangeError(`a frame of kind ${kind} before the link is up`);
@@ -320,7 +320,7 @@ export class PeerLink implements Flushable {
         this.host.onStep(this, message);
         return;
       default:
-        throw new RangeError(`the step ${message.step} after the handshake`);
+        throw new RangeError(`unexpected step '${message.step}' after the handshake`);
     }
   }
 
@@ -348,7 +348,7 @@ export class PeerLink implements Flushable {
 
   private bulkClosed(reason: string): void {
     if (!this.isOpen || this.brokenTimer !== null) return;
-    const text = `the bulk connection broke: ${reason === '' ? 'the other end closed it' : reason}`;
+    const text = `the connection for messages broke: ${reason === '' ? 'the other end closed it' : reason}`;
     this.brokenTimer = setTimeout(() => this.end('dropped', text), BOTH_CLOSED_MS);
   }
 

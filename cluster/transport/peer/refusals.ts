@@ -66,7 +66,7 @@ export function farewellOf(refusal: Refusal, proof: Buffer = NO_PROOF): LinkMess
 export function malformed(name: string, error: RangeError): Refusal {
   return {
     reason: 'malformed',
-    text: `${name} was sent something that is no message of this protocol: ${error.message}`,
+    text: `${name} has received a malformed message: ${error.message}`,
   };
 }
 
@@ -96,7 +96,7 @@ export function protocolVersionOf(own: PeerCard, other: PeerCard): number {
 }
 
 function speaks(card: PeerCard): string {
-  return `${card.name} (Warren ${card.version}) speaks ${card.protocolMin} to ${card.protocolMax}`;
+  return `${card.name} (Warren ${card.version}) supports versions ${card.protocolMin} to ${card.protocolMax}`;
 }
 
 /** The last known process of a disk. */
@@ -124,7 +124,7 @@ export function refusalAfterProof(own: PeerCard, other: PeerCard): Refusal | nul
 export function refusalBesides(other: PeerCard, known: KnownProcess): Refusal | null {
   const disk = diskOf(other);
   if (other.incarnation < known.incarnation) {
-    const starts = `this is its start number ${other.incarnation}, number ${known.incarnation} was seen already`;
+    const starts = `it has start number ${other.incarnation}, but the cluster has already seen number ${known.incarnation}`;
     return { reason: 'old-incarnation', text: `${disk}: ${starts}: is it an old copy of its data directory?` };
   }
   if (other.incarnation === known.incarnation && other.processId !== known.processId) {

@@ -374,7 +374,7 @@ export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
     const { nodeId } = line.peer;
     const handler = this.handlers.get(frame[0]!);
     if (handler === undefined && this.isIgnoringOthers) return;
-    if (handler === undefined) throw new RangeError(`a frame of kind ${frame[0]}, without a handler`);
+    if (handler === undefined) throw new RangeError(`a frame has the unknown kind ${frame[0]}`);
     if (channel === PeerChannel.bulk) line.receivedBytes += frame.length;
     handler.onFrame(nodeId, line.number, frame);
     if (line.receivedBytes - line.toldBytes < TAKEN_STEP_BYTES || this.lines.get(nodeId) !== line) return;
@@ -383,7 +383,8 @@ export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
   }
 
   private onTaken(line: Line, bytes: number): void {
-    if (bytes < line.takenBytes || bytes > line.sentBytes) throw new RangeError(`${bytes} of ${line.sentBytes} bytes`);
+    if (bytes < line.takenBytes || bytes > line.sentBytes)
+      throw new RangeError(`${bytes} bytes were acknowledged, expected ${line.takenBytes} to ${line.sentBytes}`);
     line.takenBytes = bytes;
     while (line.sends.length > 0 && line.sends[0]!.dueBytes <= bytes) line.sends.shift()!.call();
     if (this.queuedBytes(line.peer.nodeId) >= PEER_QUEUE_LOW_BYTES) return;
@@ -393,7 +394,7 @@ export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
   private giveUp(line: Line, why: string): void {
     const { nodeId, name } = line.peer;
     if (this.lines.get(nodeId) !== line) return;
-    this.options.events.onFault(`the relayed link with ${name} ends: ${why}`);
+    this.options.events.onFault(`the relayed link with ${name} is down: ${why}`);
     this.tell(line.via!, nodeId, line.link, 'close');
     this.end(line, false);
     this.miss(nodeId, RECONNECT_MS);

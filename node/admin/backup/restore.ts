@@ -234,7 +234,7 @@ export class Restore {
       'Restore single queues with --queue, and with --to-queue if they are not empty, or use another cluster';
     throw new AdminRefusal(
       'not-empty',
-      `messages that are not from this backup are in ${queueNames(occupied, 20)}. ${remedy}`,
+      `${queueNames(occupied, 20)} ${occupied.length === 1 ? 'is' : 'are'} not empty. ${remedy}`,
     );
   }
 

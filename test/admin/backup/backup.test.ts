@@ -109,7 +109,7 @@ test('backup and restore', async (context) => {
     const copy = await channelOf(target, 'taken');
     await channel.assertQueue('further');
     const later = await save('taken');
-    const refusal = /not from this backup are in queue 'q' in vhost 'taken'/;
+    const refusal = /queue 'q' in vhost 'taken' is not empty/;
     assert.match((await restore(target, later)).errors, refusal);
     assert.doesNotMatch(await control(target, 'list_queues', '-p', 'taken'), /further/);
     for (const persistent of [true, false]) {

@@ -48,11 +48,11 @@ test('a part of a backup', async (context) => {
   await context.test('a queue with new messages gets the saved ones through a copy without bindings', async () => {
     await fill(channel, 'jobs', ['new']);
     for (const line of ['--queue jobs', '--queue jobs --dry-run'])
-      assert.match((await attempt(line)).errors, /not from this backup are in queue 'jobs'.*--to-queue/);
+      assert.match((await attempt(line)).errors, /queue 'jobs' in vhost \S+ is not empty.*--to-queue/);
     for (const _ of ['first', 'again']) await outputOf('--queue jobs --to-queue copy');
     assert.match(await control(node, 'list_queues', 'name', 'type'), /copy\tquorum/);
     assert.doesNotMatch(await control(node, 'list_bindings'), /amq.fanout.*copy/);
-    assert.match((await attempt('--queue done --to-queue copy')).errors, /not from this backup are in queue 'copy'/);
+    assert.match((await attempt('--queue done --to-queue copy')).errors, /queue 'copy' in vhost \S+ is not empty/);
     await control(node, 'move_messages', 'copy', '--to-queue', 'jobs');
     assert.deepEqual(await drainTexts(channel, 'jobs'), ['new', 'a', 'b']);
     assert.equal(await outputOf('--queue log --to-queue log2'), "loaded 1 message into queue 'log2' in vhost '/'\n");

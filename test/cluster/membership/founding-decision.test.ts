@@ -57,8 +57,8 @@ const CASES: readonly (readonly [what: string, view: FoundingView, decision: Fou
     'this node has once heard of a cluster, and all peers are empty',
     view('a@h', [b, answer('c@h', { nodeId: 'new' })], { promise: promiseTo('c@h', FOUNDED) }),
     wait(
-      'c@h has shown that a cluster exists: waiting for one of its members to start; ' +
-        'to give it up, run stop_app on all nodes, then force_reset on all, then start_app',
+      'c@h has reported that a cluster exists: waiting for one of its members to start; ' +
+        'to form a new, empty cluster instead, run stop_app on all nodes, then force_reset on all, then start_app',
     ),
   ],
   [
@@ -75,17 +75,17 @@ const CASES: readonly (readonly [what: string, view: FoundingView, decision: Fou
   [
     'some nodes are not known by name',
     view('a@h', [b, c], { namesMin: 5 }),
-    wait('3 of 5 nodes are known by name (a@h, b@h, c@h): waiting for the others'),
+    wait('discovery has found 3 of 5 nodes (a@h, b@h, c@h): waiting for the others'),
   ],
   [
     'no peer answers',
     view('a@h', []),
-    wait('1 of 3 configured disc nodes have answered, 2 are needed: waiting for b@h, c@h'),
+    wait('1 of 3 configured disc nodes answered, 2 are needed: waiting for b@h, c@h'),
   ],
   [
     'a majority has answered, before the time-out',
     view('a@h', [b]),
-    wait('waiting up to 3000 ms for c@h to answer before a cluster is founded without'),
+    wait('waiting up to 3000 ms for c@h to answer; after that, the other nodes found the cluster'),
   ],
   ['a majority has answered, after the time-out', view('a@h', [b], { waitedMs: 3000 }), { type: 'become-candidate' }],
   ['all have answered, and this node has the first name', view('a@h', [b, c]), { type: 'become-candidate' }],
@@ -102,7 +102,7 @@ const CASES: readonly (readonly [what: string, view: FoundingView, decision: Fou
   [
     'a peer is a candidate, but this node has promised its vote to an absent one',
     view('c@h', [answer('b@h', { candidacy: 9 })], { waitedMs: 3000, promise: promiseTo('a@h', 7) }),
-    wait('waiting for a@h, which this node has let found the cluster'),
+    wait('waiting for a@h to found the cluster; this node has voted for it'),
   ],
   [
     'the vote was promised to a node that is no longer a candidate',
@@ -122,13 +122,13 @@ const CASES: readonly (readonly [what: string, view: FoundingView, decision: Fou
   [
     'a candidate without votes of peers',
     view('a@h', [b, c], stands),
-    wait('1 nodes let this one found the cluster, 2 are needed'),
+    wait('waiting for votes to found the cluster: this node has 1 of 2'),
   ],
   ['a candidate with a majority', view('a@h', [answer('b@h', grantsA), c], stands), { type: 'found' }],
   [
     'a promise to an earlier candidacy does not count',
     view('a@h', [answer('b@h', { ...grantsA, grantedCandidacy: 6 }), c], stands),
-    wait('1 nodes let this one found the cluster, 2 are needed'),
+    wait('waiting for votes to found the cluster: this node has 1 of 2'),
   ],
   ['a node without peers', view('a@h', [], { names: ['a@h'] }), { type: 'become-candidate' }],
   ['a candidate without peers', view('a@h', [], { names: ['a@h'], ...stands }), { type: 'found' }],
@@ -140,7 +140,7 @@ const CASES: readonly (readonly [what: string, view: FoundingView, decision: Fou
   [
     'a ram node',
     view('a@h', [b, c], { kind: 'ram' }),
-    wait('a ram node founds no cluster: waiting for one of b@h, c@h'),
+    wait('a ram node cannot found a cluster: waiting for one of b@h, c@h'),
   ],
   [
     'a peer that turns out to be a ram node has no vote',

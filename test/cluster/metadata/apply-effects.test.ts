@@ -296,7 +296,7 @@ test('parts of batches are limited, and leave nothing behind', () => {
   assert.ok(state.batchParts.heldChars <= BATCH_TEXT_CHARS_MAX && taken === 67, `${taken} parts`);
   assert.match(
     JSON.stringify(apply(state, part('other', 0), 2).reply),
-    /batches under way would hold 68006109 characters, at most 67108864 are allowed/,
+    /unfinished batches would hold 68006109 characters, at most 67108864 are allowed/,
   );
   assert.deepEqual(apply(state, { type: 'batch-commit', batchId: 'big', parts: taken }, 3).reply, { type: 'ok' });
   assert.equal(state.size('parameters'), 67);

@@ -332,8 +332,8 @@ test('rows of a later version are refused, and the error has the version', () =>
 
 test('rows without the fields of their key, and an invalid highest queue id, are reported', () => {
   const rows = (table: string, key: string, value: string) => new Map([[table, new Map([[key, value]])]]);
-  assert.throws(() => stateFromRows(rows('bindings', 'k', '{}')), /row k of table bindings is not one/);
-  assert.throws(() => stateFromRows(rows('queues', 'k', 'null')), /row k of table queues is not one/);
+  assert.throws(() => stateFromRows(rows('bindings', 'k', '{}')), /row k of table bindings is malformed/);
+  assert.throws(() => stateFromRows(rows('queues', 'k', 'null')), /row k of table queues is malformed/);
   for (const text of ['x', '', '-1', '1e400']) {
     assert.throws(() => stateFromRows(rows('machine', 'lastQueueId', text)), /expected a whole number/);
   }

@@ -171,7 +171,7 @@ test('every command answers with its result or the reason for a refusal', () => 
       'a queue of an ended incarnation is not declared',
       [...world, registerNode({ incarnation: 2 })],
       declareQueue({ owner: OWNED }),
-      refused("cannot declare queue 'q': it belongs to incarnation 1 of node rabbit@one, which is at 2 now"),
+      refused("cannot declare queue 'q': its node rabbit@one has restarted (start number 2, expected 1)"),
     ],
     [
       'a binding is created',
@@ -249,7 +249,7 @@ test('every command answers with its result or the reason for a refusal', () => 
       [...world, registerNode({ incarnation: 5 })],
       registerNode({ incarnation: 5 }),
       refused(
-        'node rabbit@one (disk-1) must come back with a higher incarnation: incarnation 5 of it is registered, got 5',
+        'node rabbit@one (disk-1) may be running on an old copy of its data directory: it has start number 5, expected more than 5',
       ),
     ],
     [

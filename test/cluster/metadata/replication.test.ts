@@ -93,14 +93,14 @@ describe('members', () => {
   test('rule 11: the set does not shrink below the floor of disc members', () => {
     const w = world();
     assert.equal(alter(w, ['A', 'B']).type, 'ok');
-    assert.match(refusal(alter(w, ['A'])), /1 disc members would stay in sync, the floor is 2/);
+    assert.match(refusal(alter(w, ['A'])), /1 replica on disc nodes would stay in sync, expected at least 2/);
   });
 
   test('F15: a member without a disk does not count for the floor, and is never the last one', () => {
     const w = world(['A', 'R'], 1);
     w.send({ type: 'move-leader', queue: w.ref, epoch: 1, version: 1, to: 'R' });
     assert.equal(w.queue().leader, 'R');
-    assert.match(refusal(alter(w, ['R'])), /0 disc members would stay in sync, the floor is 1/);
+    assert.match(refusal(alter(w, ['R'])), /0 replicas on disc nodes would stay in sync, expected at least 1/);
   });
 
   test('F3, rule 12: a replica that joins the set must be the incarnation that answered', () => {
@@ -151,8 +151,8 @@ describe('members', () => {
         minInSync,
         promoteOnFailure: 'when-synced',
       });
-    assert.match(refusal(set(['B', 'C'], 2)), /its leader can't be dropped/);
-    assert.match(refusal(set(['A'], 2)), /the floor is 2/);
+    assert.match(refusal(set(['B', 'C'], 2)), /its leader can't be removed/);
+    assert.match(refusal(set(['A'], 2)), /expected at least 2/);
     assert.equal(set(['A'], 1).type, 'ok');
     assert.deepEqual(w.queue().replication?.inSync, ['A']);
   });

@@ -139,7 +139,10 @@ test('a copied data directory with an older incarnation does not start', async (
   const first = await started(disk, 7);
   await first.driver.stop();
   first.kill();
-  await assert.rejects(new Node(disk, 7).driver.start(), /must come back with a higher incarnation: incarnation 7/);
+  await assert.rejects(
+    new Node(disk, 7).driver.start(),
+    /old copy of its data directory: it has start number 7, expected more than 7/,
+  );
 });
 
 test('ten thousand queues declared at once are all declared, and the log stays short', async () => {
@@ -265,7 +268,7 @@ test('a command that is too large is refused, and the error has its size', async
   const reply = await driver.propose(declareQueue({ name: 'x'.repeat(COMMAND_CHARS_MAX) }));
   assert.match(
     JSON.stringify(reply),
-    /a command of 1048\d+ characters is too large, at most 1048576: send it in parts/,
+    /a command of 1048\d+ characters is too large, the limit is 1048576: send it in parts/,
   );
 });
 
@@ -306,7 +309,7 @@ test('a proposal without an answer ends after thirty seconds of ticks', async ()
   await new Promise(setImmediate);
   assert.equal(isSettled, false);
   running.tick();
-  await assert.rejects(waiting, /no answer of the metadata log after 30000 ms; the change may still take effect/);
+  await assert.rejects(waiting, /the metadata log did not answer within 30000 ms; the change may still take effect/);
 });
 
 test('a fault of the store stops the node once, and waiting changes are refused', async () => {

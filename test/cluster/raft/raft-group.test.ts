@@ -169,7 +169,7 @@ test('too many proposals and too much text are refused, and the errors have the 
   member.loop.run();
   member.store.isHeld = true;
   for (let i = 0; i < PROPOSALS_MAX; i++) assert.equal(member.propose('p'), null);
-  assert.equal(member.propose('p'), `${PROPOSALS_MAX} changes are waiting already, at most ${PROPOSALS_MAX} may`);
+  assert.equal(member.propose('p'), `${PROPOSALS_MAX} changes are already waiting, the limit is ${PROPOSALS_MAX}`);
   member.store.release();
   member.loop.run();
   assert.equal(member.committed.length, PROPOSALS_MAX);
@@ -178,7 +178,7 @@ test('too many proposals and too much text are refused, and the errors have the 
   let taken = 0;
   while (member.propose(text) === null) taken++;
   assert.equal(taken, PROPOSAL_CHARS_MAX / text.length);
-  assert.match(member.propose(text) ?? '', /changes waiting would hold \d+ characters, at most 67108864 may/);
+  assert.match(member.propose(text) ?? '', /the waiting changes would have \d+ characters, the limit is 67108864/);
 });
 
 test('a group that stops refuses waiting proposals', () => {

@@ -190,7 +190,10 @@ test('a waiting batch that does not fit makes the follower join again', async ()
   const { follower, told, send, finish } = await comparing();
   send(1005);
   finish();
-  assert.deepEqual([follower.isIdle, told.refusals], [true, ['operations from 1005, this log ends at 999']]);
+  assert.deepEqual(
+    [follower.isIdle, told.refusals],
+    [true, ['a batch begins at position 1005, but this log ends at 999']],
+  );
 });
 
 test('a comparison ends with its link, and changes nothing', async () => {

@@ -39,7 +39,7 @@ test('a cookie that others can read is refused, and the error says what to do', 
   await writeFile(file, 'secret');
   for (const mode of [0o644, 0o640, 0o604, 0o660, 0o601]) {
     await chmod(file, mode);
-    const text = `cookie file ${file} has mode 0${mode.toString(8)}, others than its owner may use it: expected 0600, run chmod 600 ${file}`;
+    const text = `cookie file ${file} has mode 0${mode.toString(8)}, so other users have access to it: expected 0600, run chmod 600 ${file}`;
     await assert.rejects(loadCookie({ dataDir, file: null, environment: null }), { message: text });
   }
   await chmod(file, 0o400);

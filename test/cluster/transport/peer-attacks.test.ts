@@ -49,7 +49,7 @@ test('many unauthenticated connections do not prevent a node from connecting', w
   await b.until(() => closed >= 42);
   b.know(a);
   await untilLinked(a, b);
-  assert.ok(a.logs.some((line) => /8 connections to the port for nodes prove nothing/.test(line)));
+  assert.ok(a.logs.some((line) => /8 connections to the cluster port have not authenticated/.test(line)));
   for (const socket of sockets) socket.destroy();
 });
 
@@ -61,7 +61,7 @@ test('messages that are too large or not a handshake are refused before any proo
     [
       '5000 bytes',
       Buffer.concat([Buffer.from([1, 1]), Buffer.alloc(4998)]),
-      /a link message of 5000 bytes, at most 4096/,
+      /a link message of 5000 bytes, expected at most 4096/,
     ],
     ['more than a handshake', Buffer.alloc(9000, 1), /the stream is over/],
     ['more than any message', Buffer.alloc(300 * 1024, 1), /the stream is over/],
@@ -70,13 +70,9 @@ test('messages that are too large or not a handshake are refused before any proo
     ['a later format', Buffer.from([1, 2, 0]), /format 2/],
     ['no protobuf', Buffer.concat([Buffer.from([1, 1]), Buffer.alloc(40, 0xff)]), /not protobuf/],
     ['no step', Buffer.from([1, 1]), /without a step/],
-    [
-      'a step too early',
-      codec.encode({ step: 'proof', proof: Buffer.alloc(32) }),
-      /the step proof, which is not the next/,
-    ],
-    ['an adoption', codec.encode({ step: 'adopt' }), /the step adopt, which is not the next/],
-    ['a bulk hello on control', codec.encode({ ...hello, identity: cardOf(), isBulk: true }), /the step hello/],
+    ['a step too early', codec.encode({ step: 'proof', proof: Buffer.alloc(32) }), /step 'proof' is out of order/],
+    ['an adoption', codec.encode({ step: 'adopt' }), /step 'adopt' is out of order/],
+    ['a bulk hello on control', codec.encode({ ...hello, identity: cardOf(), isBulk: true }), /step 'hello'/],
     [
       'a short nonce',
       codec.encode({ ...hello, identity: cardOf(), nonce: Buffer.alloc(8) }),
@@ -113,10 +109,10 @@ test('a node with the cookie that sends invalid messages loses only its link', w
   const part = (total: number, offset: number, bytes: number): Buffer =>
     summed(2, 1, total, offset, Buffer.alloc(bytes));
   const cases: readonly (readonly [what: string, messages: readonly Buffer[], log: RegExp])[] = [
-    ['a kind without a handler', [packed(Buffer.from([250, 1]))], /kind 250, without a handler/],
+    ['a kind without a handler', [packed(Buffer.from([250, 1]))], /unknown kind 250/],
     ['a kind of the links', [packed(Buffer.from([9, 1]))], /kind 9, which is not known/],
     ['a frame without a sum', [Buffer.from([TEST_KIND, 1])], /kind 200, which is not known/],
-    ['a wrong sum', [Buffer.concat([packed(Buffer.from([TEST_KIND, 1])), Buffer.alloc(1)])], /changed on the way/],
+    ['a wrong sum', [Buffer.concat([packed(Buffer.from([TEST_KIND, 1])), Buffer.alloc(1)])], /damaged in transit/],
     ['one byte', [Buffer.from([TEST_KIND])], /a message of 1 bytes/],
     ['a malformed frame', [packed(Buffer.from([201, 1]))], /cut off at byte 3/],
     ['a pack that ends early', [summed(0, 1, 9, Buffer.from([TEST_KIND, 1]))], /9 bytes where 2/],
@@ -131,8 +127,8 @@ test('a node with the cookie that sends invalid messages loses only its link', w
     ],
     ['a part beyond the end', [part(300_000, 0, 262_144), part(300_000, 262_144, 262_144)], /of 300000/],
     ['a frame between parts', [part(1 << 20, 0, 10), Buffer.from([TEST_KIND, 1])], /in the middle of a frame/],
-    ['a handshake again', [codec.encode({ step: 'welcome', proof: Buffer.alloc(32) })], /the step welcome after/],
-    ['an adoption again', [codec.encode({ step: 'adopt' })], /the step adopt on a link that is up/],
+    ['a handshake again', [codec.encode({ step: 'welcome', proof: Buffer.alloc(32) })], /step 'welcome' after/],
+    ['an adoption again', [codec.encode({ step: 'adopt' })], /step 'adopt' on an established link/],
   ];
   let incarnation = 1;
   for (const [what, messages, log] of cases) {

@@ -100,6 +100,6 @@ test(
     await b.until(() => b.received.length > received);
     const right = Buffer.concat([Buffer.from([TEST_KIND, 1]), body]);
     assert.ok(b.received.every(({ frame }) => frame.equals(right)));
-    assert.ok(b.logs.some((line) => /was changed on the way: its sum is wrong/.test(line)));
+    assert.ok(b.logs.some((line) => /was damaged in transit: its checksum is wrong/.test(line)));
   },
 );

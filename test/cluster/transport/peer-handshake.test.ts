@@ -78,7 +78,10 @@ test('an older incarnation of a disk, and a second process with it, are refused'
   current.know(a);
   await untilLinked(a, current);
   for (const [node, text] of [
-    [older, /this is its start number 6, number 7 was seen already: is it an old copy of its data directory\?/],
+    [
+      older,
+      /it has start number 6, but the cluster has already seen number 7: is it an old copy of its data directory\?/,
+    ],
     [second, /start number 7 was seen in another process: was its data directory copied\?/],
   ] as const) {
     node.know(a);
@@ -136,8 +139,8 @@ test('protocol versions without an overlap are reported', withinMs, async (conte
     await startNodes(context, a);
     const raw = new RawDialer(a.links.port);
     context.after(async () => raw.close());
-    const own = `rabbit@a (Warren 1.2.3) speaks ${usedLevel} to ${FEATURE_LEVEL}`;
-    const other = `rabbit@raw (Warren ${card.version}) speaks ${card.protocolMin} to ${card.protocolMax}`;
+    const own = `rabbit@a (Warren 1.2.3) supports versions ${usedLevel} to ${FEATURE_LEVEL}`;
+    const other = `rabbit@raw (Warren ${card.version}) supports versions ${card.protocolMin} to ${card.protocolMax}`;
     const shaken = raw.shake(raw.control, 'cookie', { card: cardOf(card), linkToken: token, isBulk: false });
     await assert.rejects(shaken, { message: `protocol-version: no common protocol version: ${own}, ${other}` }, what);
   }

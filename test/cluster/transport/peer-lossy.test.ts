@@ -37,7 +37,7 @@ for (const isBusy of [false, true]) {
     await a.until(() => a.events.length >= 3);
     assert.match(a.events[1]!, /^down rabbit@b \d+ lost$/);
     assert.match(a.events[2]!, /^up rabbit@b/);
-    assert.ok(a.logs.concat(b.logs).some((line) => /the bulk connection has delivered nothing/.test(line)));
+    assert.ok(a.logs.concat(b.logs).some((line) => /the connection for messages has delivered nothing/.test(line)));
     await untilLinked(a, b);
     a.send(b, 'after', 1);
     await b.until(() => b.texts.includes('after'));

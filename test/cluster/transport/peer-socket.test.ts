@@ -132,8 +132,11 @@ test('before the proof, a socket may send only a few small messages', async () =
   for (const [reads, reason] of [
     [[socketBytes(Buffer.alloc(4097))], 'a message of 4097 bytes, expected 2 to 4096'],
     [[socketBytes('credit')], 'a message of 536870912 bytes, expected 2 to 4096'],
-    [[largest, largest, largest], 'more than 8202 bytes without a proof'],
-    [[...largest.subarray(0, 100)].map((byte) => Buffer.of(byte)), 'more than 8202 bytes without a proof'],
+    [[largest, largest, largest], 'more than 8202 bytes arrived before the authentication'],
+    [
+      [...largest.subarray(0, 100)].map((byte) => Buffer.of(byte)),
+      'more than 8202 bytes arrived before the authentication',
+    ],
   ] as const) {
     const { events, receive } = inMemory();
     await receive(...reads);
@@ -200,7 +203,7 @@ test('frames beyond the window stay queued until credit arrives, and excess cred
   await receive(socketBytes('credit', 'credit', 'credit', 'credit'));
   assert.deepEqual([outbox.queuedBytes, events], [0, []]);
   await receive(socketBytes('credit'));
-  assert.deepEqual(events, ['credit for bytes that were not sent']);
+  assert.deepEqual(events, ['the other end has acknowledged bytes that were not sent']);
 });
 
 test('credit for each 512 KiB is returned after the reads of a turn', async () => {

@@ -223,7 +223,7 @@ test('a lost or changed record is reported when a read reaches it', async () => 
       const store = await LevelMessageStore.open(damaged, turnQueue(), events, new Space(), DATABASE_OPTIONS);
       store.open(1, 2, new Listener()).read(0, 0, 2 ** 47, 100, 1e6);
       await until(() => events.fatal.length > 0, `${change} of record ${record}`);
-      assert.match(events.fatal[0]!.message, change === 'flip' ? /wrong checksum/ : /are gone/);
+      assert.match(events.fatal[0]!.message, change === 'flip' ? /wrong checksum/ : /are missing/);
     }
   }
 });
@@ -239,7 +239,7 @@ test('a lost commit is reported at the next start, unless the loss was accepted'
   damaged.lose(commits[2]!);
   const open = (acceptDamage: boolean) =>
     LevelMessageStore.open(damaged, turnQueue(), new Events(), new Space(), { ...DATABASE_OPTIONS, acceptDamage });
-  await assert.rejects(open(false), /messages: commits 3 were synced and are gone/);
+  await assert.rejects(open(false), /messages: the synced commit 3 is missing.*; confirmed messages may be lost/);
   await open(true);
 });
 

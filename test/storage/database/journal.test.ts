@@ -318,8 +318,8 @@ test('a compaction moves the journal into LevelDB, and frees its space', linuxOn
 const COMMITS = ['one', 'two', 'three', 'four'].map((text, index) => ({ [`m${index + 1}`]: text }));
 
 for (const { text, error, left } of [
-  { text: 'two', error: /commits 2 were synced and are gone/, left: ['one', 'three', 'four'] },
-  { text: 'three', error: /commits 3 were synced and are gone/, left: ['one', 'two', 'four'] },
+  { text: 'two', error: /the synced commit 2 is missing/, left: ['one', 'three', 'four'] },
+  { text: 'three', error: /the synced commit 3 is missing/, left: ['one', 'two', 'four'] },
   { text: 'four', error: null, left: ['one', 'two', 'three'] }, // looks like an unfinished write
 ]) {
   test(`damage in commit '${text}' of the journal ${error ? 'is named' : 'ends it'}`, linuxOnly, async (t) => {
@@ -355,7 +355,7 @@ test('a journal that is newer than LevelDB is damage, and its commits survive th
   cpSync(world.file, join(older, 'journal'));
   rmSync(world.folder, { recursive: true });
   cpSync(older, world.folder, { recursive: true });
-  await assert.rejects(world.start(), /has generation 2, expected at most 1/);
+  await assert.rejects(world.start(), /generation 2, expected at most 1/);
   await finished((done) => world.level.close(done));
   await world.start(true);
   assert.deepEqual(Object.values(await world.contents()), ['zero', 'two', 'three', 'four']);

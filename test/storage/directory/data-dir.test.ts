@@ -84,12 +84,20 @@ const MISSING: readonly { gone: readonly string[]; named: RegExp; isAcceptable: 
   { gone: ['version'], named: /holds raft, messages, disk-id, incarnation but no version$/, isAcceptable: true },
   { gone: ['disk-id'], named: /but no disk-id$/, isAcceptable: true },
   { gone: ['incarnation'], named: /but no incarnation$/, isAcceptable: true },
-  { gone: ['messages'], named: /but no messages: all messages are gone$/, isAcceptable: true },
-  { gone: ['version', 'messages'], named: /but no messages, version: all messages are gone$/, isAcceptable: true },
+  {
+    gone: ['messages'],
+    named: /but no messages: the messages of all queues on this node are lost$/,
+    isAcceptable: true,
+  },
+  {
+    gone: ['version', 'messages'],
+    named: /but no messages, version: the messages of all queues on this node are lost$/,
+    isAcceptable: true,
+  },
   { gone: ['messages/CURRENT'], named: /CURRENT is missing/, isAcceptable: true },
   { gone: ['raft/CURRENT'], named: /CURRENT is missing/, isAcceptable: true },
-  { gone: ['raft'], named: /but no raft: the metadata .* is gone$/, isAcceptable: false },
-  { gone: ['version', 'raft'], named: /but no raft, version: the metadata .* is gone$/, isAcceptable: false },
+  { gone: ['raft'], named: /but no raft: the metadata .* is lost$/, isAcceptable: false },
+  { gone: ['version', 'raft'], named: /but no raft, version: the metadata .* is lost$/, isAcceptable: false },
   { gone: ['disk-id', 'version', 'incarnation', 'raft'], named: /holds messages but no raft/, isAcceptable: false },
 ];
 
@@ -159,7 +167,10 @@ test('a block that LevelDB can not read at all is removed if damage is accepted'
   bytes.fill(0xff, 150_000, 154_200); // overwrites the key lengths and restart points of one or two blocks
   await writeFile(file, bytes);
   const accepted = await openDataDir(path, { ...OPTIONS, acceptDamage: true });
-  assert.match(accepted.accepted.join('; '), /table .*\.ldb is damaged: the block of/);
+  assert.match(
+    accepted.accepted.join('; '),
+    /table .*\.ldb is damaged: wrong checksum in the block of.*; confirmed messages may be lost/,
+  );
   const left = await readAll(accepted.messages, Buffer.from('m'), Buffer.from('n'));
   const whole = left.filter(({ key, value }) => isSealed(key, value));
   assert.ok(whole.length > 280 && whole.length < 300, `${whole.length} of 300`);
@@ -175,8 +186,12 @@ test('parts that do not belong together are refused, and the error names the exp
       text: `${DATA_VERSION + 1}\n`,
       error: new RegExp(`newer version \\(format ${DATA_VERSION + 1}\\); this one reads up to ${DATA_VERSION}`),
     },
-    { name: 'version', text: 'x\n', error: /not a number/ },
-    { name: 'disk-id', text: `${'0'.repeat(32)}\n`, error: /belongs to disk [0-9a-f]{32}, the directory says 0{32}/ },
+    { name: 'version', text: 'x\n', error: /expected the number of a data format/ },
+    {
+      name: 'disk-id',
+      text: `${'0'.repeat(32)}\n`,
+      error: /belongs to disk [0-9a-f]{32}, but the directory belongs to disk 0{32}/,
+    },
     { name: 'disk-id', text: 'zz\n', error: DamageError },
     { name: 'incarnation', text: '-4\n', error: DamageError },
     { name: 'raft/CURRENT', text: 'MANIFEST-999999\n', error: /CURRENT is damaged/ },

@@ -86,13 +86,13 @@ for (const { logs, syncedThrough = 0, lost } of CASES) {
   test(`${logs}${known}: ${lost === null ? 'nothing is known to be lost' : `${lost} is lost`}`, async () => {
     const damage = await checkLostCommits(await written(logs, syncedThrough));
     if (lost === null) assert.deepEqual(damage, []);
-    else assert.match(damage.join(), new RegExp(`: commits ${lost} were synced and are gone$`));
+    else assert.match(damage.join(), new RegExp(`: the synced (commit ${lost} is|commits ${lost} are) missing$`));
   });
 }
 
 test('a lost commit is found among traces without a count', async () => {
   const damage = await checkLostCommits(await written('5 6 7x 8s 9', 0, COMMIT_VALUE_BYTES_MIN));
-  assert.match(damage.join(), /: commits 7 were synced and are gone$/);
+  assert.match(damage.join(), /: the synced commit 7 is missing$/);
 });
 
 class Rows implements CommitSource {
@@ -128,6 +128,6 @@ test('one unsynced commit does not hide damage in later ones', async () => {
     const damaged = Buffer.from(log);
     damaged[Math.floor((log.length * place) / 50)]! ^= 4;
     await writeFile(copy, damaged);
-    assert.match((await checkLostCommits([copy])).join(), /were synced and are gone/, `place ${place} of 50`);
+    assert.match((await checkLostCommits([copy])).join(), /the synced commits? .* missing/, `place ${place} of 50`);
   }
 });

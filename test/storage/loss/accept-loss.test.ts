@@ -96,7 +96,7 @@ const CASES: readonly {
     damage: (kv) => kv.flip(nth(kv, `6d${QUEUE_3}`, 2), 30),
     refused: null,
     losses: [
-      /^queue 3: 50 of 498 messages are lost \(positions 100 to 149; damaged records 6d0{11}3000{10}64\) \[3\]$/,
+      /^queue 3: 50 of 498 messages on this node are lost, even if they were confirmed \(positions 100 to 149; damaged record 6d0{11}3000{10}64\) \[3\]$/,
     ],
     left: without(100, 149),
   },
@@ -104,28 +104,34 @@ const CASES: readonly {
     name: 'a lost record',
     damage: (kv) => kv.lose(nth(kv, `6d${QUEUE_3}`, 9)),
     refused: null,
-    losses: [/^queue 3: 50 of 498 messages are lost \(positions 450 to 499\) \[3\]$/],
+    losses: [
+      /^queue 3: 50 of 498 messages on this node are lost, even if they were confirmed \(positions 450 to 499\) \[3\]$/,
+    ],
     left: without(450, 499),
   },
   {
     name: 'a lost part of a large body',
     damage: (kv) => kv.lose(nth(kv, `70${QUEUE_3}`, 0)),
     refused: null,
-    losses: [/^queue 3: 1 of 498 messages are lost \(positions 70\) \[3\]$/],
+    losses: [/^queue 3: 1 of 498 messages on this node is lost, even if it was confirmed \(position 70\) \[3\]$/],
     left: without(70, 70),
   },
   {
     name: 'damaged counters',
     damage: (kv) => kv.flip(nth(kv, `61${QUEUE_3}`, 0), 9),
     refused: /the counters of queue 3 are damaged/,
-    losses: [/^queue 3: its counters were damaged or gone: 500 messages were found, consumed ones may be .* \[3\]$/],
+    losses: [
+      /^queue 3: its counters were damaged or missing: found 500 messages; acknowledged messages may be .* \[3\]$/,
+    ],
     left: [0, 1, ...ALL],
   },
   {
     name: 'lost counters while messages exist',
     damage: (kv) => kv.lose(nth(kv, `61${QUEUE_3}`, 0)),
-    refused: /the counters of queues that have messages are gone: queue 3$/,
-    losses: [/^queue 3: its counters were damaged or gone: 500 messages were found, consumed ones may be .* \[3\]$/],
+    refused: /the counters of queue 3 are missing$/,
+    losses: [
+      /^queue 3: its counters were damaged or missing: found 500 messages; acknowledged messages may be .* \[3\]$/,
+    ],
     left: [0, 1, ...ALL],
   },
   {
@@ -135,17 +141,17 @@ const CASES: readonly {
         if (new RegExp(`^(61|6d|73)${QUEUE_4}`).test(kv.keyAt(i).toString('hex'))) kv.lose(i);
       }
     },
-    refused: /the counters and all messages of 1 of 2 queues are gone/,
-    losses: [/the counters and all messages of 1 of 2 queues are gone/],
+    refused: /all messages of 1 of 2 queues are lost/,
+    losses: [/all messages of 1 of 2 queues are lost/],
     left: ALL,
   },
   {
     name: 'a damaged page of consumed positions',
     damage: (kv) => kv.flip(nth(kv, `73${QUEUE_4}`, 0), 9),
-    refused: /settled ranges 73.* are damaged/,
+    refused: /record 73.* of acknowledgements is damaged/,
     losses: [
-      /^queue 4: 1 pages of what was consumed are damaged: .*\[4\]$/,
-      /^queue 4: 999 messages that were consumed come again \[4\]$/,
+      /^queue 4: damage in 1 record of acknowledgements: .*\[4\]$/,
+      /^queue 4: 999 acknowledged messages will be delivered again \[4\]$/,
     ],
     left: ALL,
   },
@@ -166,15 +172,15 @@ const CASES: readonly {
   {
     name: 'a damaged trace of a commit',
     damage: (kv) => kv.flip(nth(kv, '63', 0), 9),
-    refused: /the trace of commit 63.* is damaged/,
-    losses: [/the trace of commit 63.* is damaged/],
+    refused: /the record of commit 63.* is damaged/,
+    losses: [/the record of commit 63.* is damaged/],
     left: ALL,
   },
   {
     name: 'a lost commit',
     damage: (kv) => kv.lose(nth(kv, '63', 3)),
-    refused: /commits 4 were synced and are gone/,
-    losses: [/commits 4 were synced and are gone/],
+    refused: /the synced commit 4 is missing; confirmed messages may be lost/,
+    losses: [/the synced commit 4 is missing; confirmed messages may be lost/],
     left: ALL,
   },
 ];
@@ -223,7 +229,7 @@ test('a row with an incomplete key is reported, and deleted when the damage is a
   );
   const losses: string[] = [];
   const store = await open(kv.crash(), 2, true, losses);
-  assert.match(losses.join(), /a record of some queue is damaged: 6d01/);
+  assert.match(losses.join(), /record 6d01\w* of an unknown queue is damaged/);
   await store.close();
 });
 

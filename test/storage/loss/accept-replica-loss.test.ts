@@ -75,7 +75,7 @@ test('a log with a damaged head becomes the log of an ordinary queue', async () 
   const kv = (await filled()).kv.crash();
   kv.flip(indexesOf(kv, Prefix.replica)[0]!, 6);
   const { disk, losses } = await accepted(kv);
-  assert.match(losses[0]!, /queue 7: the head of its replica is damaged/);
+  assert.match(losses[0]!, /queue 7: the state of its replica is damaged/);
   const { last, watermark, publishers } = disk.log.recovered;
   assert.deepEqual([watermark, publishers], [last, []]);
   assert.deepEqual((await disk.lanes())[1], [1, 6, 60, 6, 60]);

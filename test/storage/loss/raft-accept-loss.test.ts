@@ -68,8 +68,8 @@ const CASES: readonly {
     damage: (kv) => kv.flip(indexOf(kv, entryKey(7)), 14),
     losses: [
       /entry 000000000007 has a wrong checksum/,
-      /entry 7 of 1 to 20 is gone/,
-      /entries 1 to 7 are dropped, what they changed is kept/,
+      /entry 7 of 1 to 20 is missing/,
+      /entries 1 to 7 are dropped; their changes were already applied and are kept/,
     ],
     entries: [8, LAST],
     users: ['anna', 'bert'],
@@ -77,7 +77,7 @@ const CASES: readonly {
   {
     name: 'a change that is not in a row yet',
     damage: (kv) => kv.lose(indexOf(kv, entryKey(15))),
-    losses: [/entry 15 of 1 to 20 is gone/, /the changes 15 to 20 are lost/],
+    losses: [/entry 15 of 1 to 20 is missing/, /the changes 15 to 20 are lost/],
     entries: [1, 14],
     users: ['anna', 'bert'],
   },
@@ -88,9 +88,9 @@ const CASES: readonly {
       kv.lose(indexOf(kv, entryKey(APPLIED + 1)));
     },
     losses: [
-      /entry 13 of 1 to 20 is gone/,
+      /entry 13 of 1 to 20 is missing/,
       /the changes 13 to 20 are lost/,
-      /entries 1 to 12 are dropped, what they changed is kept/,
+      /entries 1 to 12 are dropped; their changes were already applied and are kept/,
     ],
     entries: [APPLIED + 1, APPLIED],
     users: ['anna', 'bert'],

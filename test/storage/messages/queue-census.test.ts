@@ -16,7 +16,7 @@ import { QueueCensus } from '../../../storage/messages/queue-census.ts';
 import { SimDatabase } from '../../support/storage/sim-database.ts';
 import { DATABASE_OPTIONS, Events, Listener, queued, Space, settledDown, turnQueue, until } from '../support.ts';
 
-const GONE = /the counters and all messages of 1 of 1 queues are gone/;
+const GONE = /all messages of 1 of 1 queue are lost/;
 
 function open(kv: SimDatabase): Promise<LevelMessageStore> {
   return LevelMessageStore.open(kv, turnQueue(), new Events(), new Space(), DATABASE_OPTIONS);

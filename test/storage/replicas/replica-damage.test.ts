@@ -70,7 +70,10 @@ for (const how of ['flipped', 'lost'] as const) {
     const disk = await filled();
     disk.listener.isRepairable = false;
     damage(disk, 1, how);
-    await assert.rejects(positionsOf(disk), { name: 'DamageError', message: /queue 7: .*record .* is (damaged|gone)/ });
+    await assert.rejects(positionsOf(disk), {
+      name: 'DamageError',
+      message: /queue 7: .*(record .* is damaged|message .* is missing)/,
+    });
   });
 }
 

@@ -83,7 +83,7 @@ test('--accept-damage reads every record, and changes nothing if all are intact'
   assert.deepEqual([intact.told, intact.files.counts.write], [[], 0]);
   files.damage('7-1.segment', flip(inRecord(4)));
   assert.deepEqual(new Bench({ after: files, acceptDamage: true }).told, [
-    'loss: streams/7-1.segment of stream 7 is damaged: 1 entries from position 4 on are lost',
+    'loss: streams/7-1.segment of stream 7 is damaged: confirmed messages may be lost (1 chunk from position 4 on)',
   ]);
 });
 

@@ -33,11 +33,11 @@ const LOSSES = [
   {
     names: /./,
     change: () => null,
-    text: 'streams is missing or empty: the messages of all streams are gone',
+    text: 'streams is missing or empty: the messages of all streams are lost',
     kept: 0,
   },
   { names: /^7-3/, change: (bytes: Buffer) => bytes.subarray(0, -1), text: 'has 1419 bytes instead of 1420', kept: 29 },
-  { names: /^7-3/, change: (bytes: Buffer) => bytes.fill(0, 1000), text: '3 entries from position 27 on', kept: 27 },
+  { names: /^7-3/, change: (bytes: Buffer) => bytes.fill(0, 1000), text: '3 chunks from position 27 on', kept: 27 },
   { names: /^7-1/, change: () => Buffer.alloc(0), text: '7-1.segment of stream 7 has 0 bytes', kept: 20 },
 ];
 

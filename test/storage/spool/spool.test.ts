@@ -274,9 +274,13 @@ describe('the spool', { skip: process.platform !== 'linux' && 'it needs the jour
   }
 
   for (const [name, change, error] of [
-    ['a damaged next place', [NEXT_KEY, noise(11)], /the row 76 of the spool is damaged/],
-    ['a missing next place', [NEXT_KEY, null], /2 of the latest records/],
-    ['damaged counts', [sectionKey(0), noise(21)], /the row 76000000000000 of the spool is damaged/],
+    ['a damaged next place', [NEXT_KEY, noise(11)], /the row 76 with counters of the stored backlogs is damaged/],
+    ['a missing next place', [NEXT_KEY, null], /lack 2 synced records/],
+    [
+      'damaged counts',
+      [sectionKey(0), noise(21)],
+      /the row 76000000000000 with counters of the stored backlogs is damaged/,
+    ],
     ['a missing reference', [record(0), null], null],
     ['a damaged reference', [record(0), noise(19)], null],
     ['a damaged copy of a reference', [copyKey(record(0)), noise(19)], null],
@@ -325,7 +329,7 @@ describe('the spool', { skip: process.platform !== 'linux' && 'it needs the jour
     const world = await World.open(t);
     await world.write([[record(0), noise()]]);
     for (const key of [NEXT_KEY, sectionKey(0)]) await world.damage([key, null]);
-    await assert.rejects(world.restart(), /the counts of the spool are gone/);
+    await assert.rejects(world.restart(), /the counters of the stored backlogs are missing/);
     await world.restart(true);
     await world.assertIntact();
   });
@@ -339,7 +343,8 @@ describe('the spool', { skip: process.platform !== 'linux' && 'it needs the jour
     const bytes = readFileSync(log);
     bytes[150 * KIB]! ^= 1;
     writeFileSync(log, bytes);
-    for (const _start of [1, 2]) await assert.rejects(world.restart(), /1 of the latest records .* are gone/);
+    for (const _start of [1, 2])
+      await assert.rejects(world.restart(), /lack 1 synced record; confirmed messages may be lost/);
     await world.restart(true);
     const pairs = await readAll(world.kv, MESSAGES.from, MESSAGES.until);
     assert.deepEqual(

@@ -92,7 +92,8 @@ export class SocketStream extends PeerStream implements ReadTarget, SlabSink {
     this.reader.onRead(bytes);
     if (!this.reader.isAdmitted) {
       this.unprovedBytes += Math.max(bytes, PIECE_BYTES);
-      if (this.unprovedBytes > UNPROVED_BYTES_MAX) this.closed(`more than ${UNPROVED_BYTES_MAX} bytes without a proof`);
+      if (this.unprovedBytes > UNPROVED_BYTES_MAX)
+        this.closed(`more than ${UNPROVED_BYTES_MAX} bytes arrived before the authentication`);
     }
     return this.held.length === 0;
   }
@@ -105,7 +106,7 @@ export class SocketStream extends PeerStream implements ReadTarget, SlabSink {
   onCredit(): void {
     const wasExhausted = this.windowBytes <= 0;
     this.windowBytes += CREDIT_BYTES;
-    if (this.windowBytes > WINDOW_BYTES) this.closed('credit for bytes that were not sent');
+    if (this.windowBytes > WINDOW_BYTES) this.closed('the other end has acknowledged bytes that were not sent');
     else if (wasExhausted) this.onRoom();
   }
 
