@@ -87,7 +87,9 @@ test('a request gets the answer or the refusal of its task, and a faulty gauge i
 });
 
 test('the example of the manual passes on messages in order, at its pace', async (t) => {
-  const [, code] = /```js\n(.*?)```/s.exec(readFileSync(join(repositoryRoot, 'docs/plugins/tasks.md'), 'utf8'))!;
+  const [, code] = /```js\n(.*?)```/s.exec(
+    readFileSync(join(repositoryRoot, 'docs/plugins/writing-a-task.md'), 'utf8'),
+  )!;
   const { host, channel, send, countOf, get } = await startHolding(t);
   (await import(`data:text/javascript,${encodeURIComponent(code!)}`)).default.start(host);
   await channel.assertExchange('x', 'x-paced');
