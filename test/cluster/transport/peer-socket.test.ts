@@ -206,7 +206,8 @@ test('frames beyond the window stay queued until credit arrives, and excess cred
   assert.deepEqual(events, ['the other end has acknowledged bytes that were not sent']);
 });
 
-test('credit for each 512 KiB is returned after the reads of a turn', async () => {
+test('credit for each 512 KiB is returned after the reads of a turn', async (context) => {
+  context.mock.method(performance, 'now', () => 0); // slow reads would be spread over several turns
   const { stream, writes } = inMemory();
   stream.admit();
   for (let i = 0; i < 5; i++) stream.onMessage(Buffer.alloc(256 * 1024));
