@@ -29,7 +29,7 @@ export interface CommitListener {
   /** True while the queue has confirmed transient messages that are not in the log. `advance` is called meanwhile. */
   readonly isKeeping?: boolean;
   /** `advance` is also called while this waits. */
-  readonly permit?: Pick<Permit, 'isIdle' | 'close'>;
+  readonly permit?: Pick<Permit, 'isIdle' | 'beginHandOver'>;
   advance?(nowMs: number): void;
   /** Appends these messages, because the queue may be about to get followers. */
   writeKept?(): void;

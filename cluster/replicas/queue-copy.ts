@@ -266,7 +266,7 @@ export class QueueCopy implements LeaderOutput {
 
   /** Waits for work that the next leader would repeat. Returns true if the broker's queue has ended. */
   private endWhenQuiet(): boolean {
-    if (this.commits?.permit?.close() === false && this.host.nowMs() < this.endsAtMs) return false;
+    if (this.commits?.permit?.beginHandOver() === false && this.host.nowMs() < this.endsAtMs) return false;
     this.endLeadership();
     return true;
   }

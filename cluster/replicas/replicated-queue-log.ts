@@ -514,10 +514,9 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     if (!this.isEnded && !this.leader.isStopped && this.waiting.length === 0) {
       this.endDeferring();
       this.appendChanges();
-      this.permit.user?.onLastBound();
-      this.permit.append(true);
+      this.permit.appendLast();
     }
-    this.permit.user = null;
+    this.permit.detach();
     this.isEnded = true;
     this.uncommitted.clear();
     this.uncommittedBytes = 0;

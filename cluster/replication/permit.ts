@@ -39,21 +39,25 @@ export interface PermitUser {
 export class Permit {
   /** The bound that the former leaders have left. */
   readonly inherited: Bound;
-  /** The newest bound. */
-  wanted: Bound;
-  /** True while `wanted` is not in the log. */
-  isUnsent = false;
-  /** True if a client waits for it. The leader forgets a `hurry` at its next batch, which may precede `append`. */
-  private isHurried = false;
-  /** True if the user waits for `isLeading`. */
-  private isWaiting = false;
-  /** True during a hand-over. */
-  isClosed = false;
-  user: PermitUser | null = null;
   private readonly leader: LeaderLog;
   private readonly requestAppend: () => void;
+  /** Null before `attach` and after `detach`. */
+  private user: PermitUser | null = null;
+  /** A hand-over is never undone. If it fails, this node leads in a new epoch, with a new object. */
+  private phase: 'leading' | 'handing-over' = 'leading';
+  /** The newest bound that every successor will find. After `renew`, an empty one until the next commit. */
   private committed: Bound;
+  /** The bounds in the log that follow it, the oldest first. */
   private readonly uncommitted: { readonly position: number; readonly bound: Bound }[] = [];
+  /** The last of all these bounds, unless it still has to be appended. */
+  private newest: Bound;
+  /**
+   * `urgent` is `unsent` while a client waits. This class must remember that, because the leader forgets a `hurry` at its
+   * next batch, which may precede `append`.
+   */
+  private newestState: 'appended' | 'unsent' | 'urgent' = 'appended';
+  /** True if `isWitnessed` has returned false, and the user has not got `onPermitted` for it yet. */
+  private awaitsWitnesses = false;
   private lone: 'off' | 'wanted' | 'appended' | 'on' = 'off';
   /** Whether the newest bound in the log has the flag `pair`. */
   private isPair: boolean;
@@ -69,8 +73,30 @@ export class Permit {
     this.requestAppend = requestAppend;
     this.inherited = Bound.of(leader.replica.publishers) ?? UNKNOWN_BOUND;
     this.committed = this.inherited;
-    this.wanted = this.inherited;
+    this.newest = this.inherited;
     this.isPair = this.inherited.has(BoundFlag.pair);
+  }
+
+  attach(user: PermitUser): void {
+    this.user = user;
+  }
+
+  detach(): void {
+    this.user = null;
+  }
+
+  /** The bound that was requested last. */
+  get wanted(): Bound {
+    return this.newest;
+  }
+
+  /** True while `wanted` is not in the log. */
+  get isUnsent(): boolean {
+    return this.newestState !== 'appended';
+  }
+
+  get isHandingOver(): boolean {
+    return this.phase === 'handing-over';
   }
 
   /**
@@ -98,14 +124,14 @@ export class Permit {
 
   /** False during a hand-over, and while this node may have been replaced. */
   get isLeading(): boolean {
-    return !this.isClosed && this.isWitnessed;
+    return this.phase === 'leading' && this.isWitnessed;
   }
 
   /** False while this node may have been replaced. `onPermitted` follows when that ends. */
   get isWitnessed(): boolean {
     if (this.leader.mayDeliver) return true;
-    if (!this.isWaiting) this.leader.wake(); // so that `advance` is called
-    this.isWaiting = true;
+    if (!this.awaitsWitnesses) this.leader.wake(); // so that `advance` is called
+    this.awaitsWitnesses = true;
     return false;
   }
 
@@ -126,7 +152,7 @@ export class Permit {
 
   /** False while `advance` must be called, even if everything is committed. */
   get isIdle(): boolean {
-    return !this.isWaiting && this.lone === 'off';
+    return !this.awaitsWitnesses && this.lone === 'off';
   }
 
   /** True while a bound waits for its commit. */
@@ -149,35 +175,45 @@ export class Permit {
 
   /** @param bound must include everything that was handed out, also by former leaders */
   want(bound: Bound): void {
-    this.wanted = bound;
-    this.isUnsent = true;
+    this.newest = bound;
+    if (this.newestState === 'appended') this.newestState = 'unsent';
     this.requestAppend();
   }
 
   /** Allows no more deliveries or deaths, because a hand-over begins. Returns false while the user is busy. */
-  close(): boolean {
-    this.isClosed = true;
+  beginHandOver(): boolean {
+    this.phase = 'handing-over';
     return this.user?.isBusy !== true;
   }
 
   /** Commits the bound without delay, because a client waits for it. */
   hurry(): void {
-    if (this.isUnsent) this.isHurried = true;
+    if (this.isUnsent) this.newestState = 'urgent';
     if (this.isChanging) this.leader.hurry();
   }
 
-  /** Appends the wanted bound. Every message that was handed out must be in the log. @param isLast ignores the limit */
-  append(isLast = false): void {
-    const { leader } = this;
-    const kind = isLast ? 'last' : this.lone === 'wanted' ? 'lone' : 'plain';
-    if (!this.isUnsent && !(isLast && this.isPair)) return;
-    if (this.uncommitted.length >= UNCOMMITTED_MAX && kind === 'plain') return;
-    if (kind === 'lone') this.lone = 'appended';
-    this.isPair = leader.flagsPair(this.wanted);
-    this.isUnsent = false;
-    this.uncommitted.push({ position: leader.bound(this.wanted, kind), bound: this.wanted });
-    if (this.isHurried) leader.hurry();
-    this.isHurried = false;
+  /** Appends the wanted bound, unless too many are uncommitted. Every message that was handed out must be in the log. */
+  append(): void {
+    if (!this.isUnsent) return;
+    if (this.lone === 'wanted') {
+      this.lone = 'appended';
+      this.appendAs('lone');
+    } else if (this.uncommitted.length < UNCOMMITTED_MAX) this.appendAs('plain');
+  }
+
+  /** Lets the user lower the bound, and appends it as the last one of this epoch. Nothing may be handed out afterwards. */
+  appendLast(): void {
+    this.user?.onLastBound();
+    if (this.isUnsent || this.isPair) this.appendAs('last');
+  }
+
+  private appendAs(kind: 'plain' | 'lone' | 'last'): void {
+    const { leader, newest } = this;
+    const isUrgent = this.newestState === 'urgent';
+    this.newestState = 'appended';
+    this.isPair = leader.flagsPair(newest);
+    this.uncommitted.push({ position: leader.bound(newest, kind), bound: newest });
+    if (isUrgent) leader.hurry();
   }
 
   onCommitted(watermark: number): void {
@@ -192,8 +228,8 @@ export class Permit {
     if (this.isPair !== this.leader.flagsPair(this.wanted) && !this.isUnsent && this.user !== null)
       this.want(this.wanted);
     this.advanceLone(nowMs);
-    if (!this.isWaiting || !this.leader.mayDeliver) return;
-    this.isWaiting = false;
+    if (!this.awaitsWitnesses || !this.leader.mayDeliver) return;
+    this.awaitsWitnesses = false;
     this.user?.onPermitted();
   }
 

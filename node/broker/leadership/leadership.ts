@@ -32,7 +32,9 @@ const CLAIMS_PER_STEP_MAX = 20_000;
 
 type OpeningQueue = LiveQueue &
   Pick<LocalQueue, 'stopLeading'> &
-  Partial<Pick<LocalQueue, 'claim' | 'startServing' | 'contents' | 'lifetime'> & Pick<StreamLeader, 'onResumed'>>;
+  Partial<
+    Pick<LocalQueue, 'claim' | 'startServing' | 'lookAhead' | 'contents' | 'lifetime'> & Pick<StreamLeader, 'onResumed'>
+  >;
 
 /** What the metadata says about a node. */
 export type NodeState = 'up' | 'silent' | 'ended';
@@ -137,8 +139,8 @@ export class Leadership implements DeadlineItem {
 
   /** Returns whether a consumer may get, or may have had, another copy of a publish that is stored again (rule 22). */
   mayBeSecond(nodeId: string, { publisherId, sequence }: Message): boolean {
-    const { contents, settings } = this.queue;
-    if (contents?.lookAhead?.isDoubtful !== false || settings.overflow === 'reject-publish-dlx') return true;
+    const { lookAhead, settings } = this.queue;
+    if (lookAhead?.isDoubtful !== false || settings.overflow === 'reject-publish-dlx') return true;
     return this.unsure.has(nodeId) || this.leader.admit(publisherId, sequence) >= 0;
   }
 
@@ -186,7 +188,7 @@ export class Leadership implements DeadlineItem {
     queue.onResumed?.(nodeId);
     if (!unheard.delete(nodeId)) return;
     // A publish that was refused can be repeated once more, if the answer is lost.
-    if (unheard.size === 0 && queue.settings.overflow === 'drop-head') queue.contents?.lookAhead?.endDoubt();
+    if (unheard.size === 0 && queue.settings.overflow === 'drop-head') queue.lookAhead?.endDoubt();
     this.endWaits();
   }
 

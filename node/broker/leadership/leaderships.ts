@@ -113,7 +113,7 @@ export class Leaderships implements LeadershipListener {
       },
     };
     const queue = createQueue(definition, policy, { ...queues, store, positions: log, permit: log.permit });
-    queue.isOpening = true;
+    queue.beginOpening();
     const members = new Map<string, NodeState>(queues.cluster.nodeIds().map((id) => [id, 'ended']));
     for (const id of context.silentNodes()) members.set(id, 'silent');
     for (const id of context.liveNodes()) members.set(id, 'up');

@@ -30,8 +30,7 @@ import type { QueueCounters } from '../meters/queue-counters.ts';
 import { effectiveSettings, type QueueSettings } from '../queue/arguments.ts';
 import type { QueueOwner } from '../queue/context.ts';
 import { removeWithoutLeader } from '../queue/forced-removal.ts';
-import type { LiveQueue } from '../queue/live-queue.ts';
-import type { LocalQueue } from '../queue/local-queue.ts';
+import type { LedQueue, LiveQueue } from '../queue/live-queue.ts';
 import {
   type ConsumerSink,
   type ConsumerStatus,
@@ -68,7 +67,7 @@ export class QueueClient implements LiveQueue, FlowOwner {
   definition: QueueDefinition;
   settings: QueueSettings;
   /** The local queue, while this node leads it. Only for queues with replicas. */
-  led: (LiveQueue & Partial<Pick<LocalQueue, 'contents' | 'lifetime'>>) | null = null;
+  led: LedQueue | null = null;
   private readonly leaderOf: LeaderOf;
   private readonly owner: QueueOwner;
   readonly hasFeature: (name: FeatureName) => boolean;
@@ -152,9 +151,8 @@ export class QueueClient implements LiveQueue, FlowOwner {
 
   get waitsForNodes(): boolean {
     if (!this.isLeading) return !this.isUnavailable;
-    const lookAhead = this.led?.contents?.lookAhead ?? null;
-    if (lookAhead !== null) return !lookAhead.isLeading;
-    return this.lacksMember;
+    const mayDeliver = this.led?.mayDeliver;
+    return mayDeliver === undefined ? this.lacksMember : !mayDeliver;
   }
 
   /** True if this node has no link to a member of the in-sync set. */
@@ -296,11 +294,11 @@ export class QueueClient implements LiveQueue, FlowOwner {
    * mark them as redelivered (rule 22). Sessions and internal queues rely on the order of publishes and settles.
    */
   private probeIfUnsure(): void {
-    const lookAhead = this.led?.contents?.lookAhead;
-    if (lookAhead?.isLeading !== false || isTakenOver(this.definition, null)) return;
+    const { led } = this;
+    if (led?.mayDeliver !== false || isTakenOver(this.definition, null)) return;
     this.isProbing = true;
     this.interruptPublishes();
-    lookAhead.probe({ onBarrier: () => this.endProbing() });
+    led.probe?.({ onBarrier: () => this.endProbing() });
   }
 
   private endProbing(): void {

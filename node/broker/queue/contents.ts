@@ -47,14 +47,14 @@ export class Contents implements QueueLogListener, DyingOwner {
   readonly meters: QueueTypeMeters;
   readonly returns: ReturnRule;
   readonly returner: Returner;
+  /** Null unless the queue is replicated. */
+  readonly lookAhead: LookAhead | null;
   /** These are null until they are needed. */
   groups: Groups | null = null;
   aside: SetAside | null = null;
   delayed: Delayed | null = null;
   departures: Departures | null = null;
   purged: Purged | null = null;
-  /** Null unless the queue is replicated. The dispatcher sets it. */
-  lookAhead: LookAhead | null = null;
   settings: QueueSettings;
   /** See `ReturnRule.countsReturns`. A field, because every delivery reads it. */
   countsReturns = false;
@@ -84,10 +84,12 @@ export class Contents implements QueueLogListener, DyingOwner {
     policy: EffectivePolicy,
     context: QueueContext,
     returns: ReturnRule,
+    lookAhead: LookAhead | null,
   ) {
     this.queue = queue;
     this.context = context;
     this.returns = returns;
+    this.lookAhead = lookAhead;
     this.meters = context.meters.ofQueue(definition);
     this.epoch = definition.epoch;
     this.isStoring = definition.isDurable;
@@ -177,7 +179,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     const { eviction } = this;
     const { messageTtlMs, overflow } = this.settings;
     const { bodyBytes } = message;
-    if (overflow !== 'drop-head' && this.lookAhead?.permit.isClosed === true) return PublishOutcome.moved;
+    if (overflow !== 'drop-head' && this.lookAhead?.isHandingOver === true) return PublishOutcome.moved;
     if (this.flow.isFull) this.pausePublisher(sink);
     if (message.isIdempotent && this.repeats.has(message)) return this.repeats.confirm(sink, token);
     if (eviction.limits.isSet && overflow !== 'drop-head' && !message.isRestored && eviction.wouldOverflow(bodyBytes)) {

@@ -12,7 +12,6 @@ import type { Contents } from './contents.ts';
 import type { QueueContext } from './context.ts';
 import type { BudgetWaiter } from './delivery-budget.ts';
 import { Gate } from './gate.ts';
-import { LookAhead } from './look-ahead.ts';
 import type { HolderId, Queue, QueueReplySink, ReleaseCause } from './queue.ts';
 import type { Blamed, Returning } from './returning.ts';
 import { hasRetriesOrGroups } from './returns.ts';
@@ -59,8 +58,6 @@ export class Dispatcher implements BudgetWaiter {
     this.counters = queue.counters;
     this.upkeep = upkeep;
     this.context = context;
-    const { permit, cluster, clock } = context;
-    if (permit !== undefined) this.contents.lookAhead = new LookAhead(queue, permit, cluster, clock.monotonicMs());
     this.configure();
     if (queue.definition.epoch > 1) this.gate?.dropTokens();
   }

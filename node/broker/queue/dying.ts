@@ -28,7 +28,7 @@ export const DYING_BYTES_MAX = 8 * 1024 * 1024;
 
 /** Callbacks to the queue. `onBuried` is called when all targets have a message. */
 export interface DyingOwner {
-  readonly lookAhead: LookAhead | null;
+  readonly lookAhead: Pick<LookAhead, 'isWitnessed' | 'isLone' | 'includes'> | null;
   readonly settings: QueueSettings;
   onBuried(item: QueuedMessage): void;
   fetchContent(item: QueuedMessage): void;
@@ -113,14 +113,14 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     return this.count > this.revivingCount;
   }
 
-  /** Also true during a hand-over, because the next leader would mark the messages that have left their lanes. */
-  private get isLeading(): boolean {
-    return this.owner.lookAhead?.permit.isWitnessed !== false;
+  /** A hand-over does not stop dead letters, because the next leader would mark the messages that have left their lanes. */
+  private get isWitnessed(): boolean {
+    return this.owner.lookAhead?.isWitnessed !== false;
   }
 
   private mayEnter(item: QueuedMessage): boolean {
     const { lookAhead } = this.owner;
-    return (!isUncommitted(item) || lookAhead?.permit.isLone === true) && lookAhead?.includes(item) !== false;
+    return (!isUncommitted(item) || lookAhead?.isLone === true) && lookAhead?.includes(item) !== false;
   }
 
   get flow(): DeadLetterFlow | null {
@@ -142,8 +142,8 @@ export class Dying implements DeadLetterSink, ContentWaiter {
   bury(item: QueuedMessage, reason: DeathReason, annotations: Buffer | null = null): void {
     if (this.awaitsWitnesses) this.onStored();
     this.add(item, annotations);
-    if (this.isReplicated && !(this.mayEnter(item) && this.isLeading)) {
-      this.awaitsWitnesses ||= !this.isLeading;
+    if (this.isReplicated && !(this.mayEnter(item) && this.isWitnessed)) {
+      this.awaitsWitnesses ||= !this.isWitnessed;
       this.reasons.set(item.position, reason);
       this.uncommitted.push(item);
     } else this.enter(item, reason);
@@ -156,7 +156,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
 
   /** Called when the log has stored a commit. */
   onStored(): void {
-    this.awaitsWitnesses = this.uncommitted.length > 0 && !this.isLeading;
+    this.awaitsWitnesses = this.uncommitted.length > 0 && !this.isWitnessed;
     if (this.uncommitted.length === 0 || this.awaitsWitnesses) return;
     const items = this.uncommitted;
     this.uncommitted = [];
@@ -244,7 +244,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
     const wasFull = this.isFull;
     this.begunThisTurn = 0;
     this.beginWaiting();
-    if (!wasFull || !this.isLeading) return;
+    if (!wasFull || !this.isWitnessed) return;
     if (this.flow?.isOpen === false) this.flow.waitForRoom(this);
     else if (this.hasRoomInFlight) this.owner.onDyingRoom();
   }
@@ -267,7 +267,7 @@ export class Dying implements DeadLetterSink, ContentWaiter {
 
   /** Starts waiting messages. A confirm inside the publish can call this again. */
   private beginWaiting(): void {
-    if (this.isBeginning || this.waiting.length === 0 || !this.isLeading) return;
+    if (this.isBeginning || this.waiting.length === 0 || !this.isWitnessed) return;
     this.isBeginning = true;
     while (this.waiting.length > 0 && this.hasRoom) {
       const item = this.waiting.shift()!;

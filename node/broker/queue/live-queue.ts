@@ -5,6 +5,7 @@
  * A queue knows no bindings, exchanges or permissions.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { LogBarrier } from '../../../storage/messages/message-store.ts';
 import type { QueueSettings } from './arguments.ts';
 import type { EffectivePolicy, Queue } from './queue.ts';
 
@@ -31,4 +32,14 @@ export interface LiveQueue extends Queue {
    * @param isDeclared the declaration is not passive, so it would have created the queue
    */
   touch(isDeclared?: boolean): void;
+}
+
+/** What the clients' side of a replicated queue may ask of its leader directly, if both are on this node. */
+export interface LedQueue extends LiveQueue {
+  /** False during a hand-over, and while this node may have been replaced (rule 57). Absent for a stream. */
+  readonly mayDeliver?: boolean;
+  /** `isEnding` is true while the leader itself deletes the queue. */
+  readonly lifetime?: { readonly isEnding: boolean };
+  /** Calls `barrier` when all required replicas have stored a new operation, so they still follow this leader. */
+  probe?(barrier: LogBarrier): void;
 }

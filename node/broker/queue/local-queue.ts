@@ -16,6 +16,7 @@ import { queueText, resourceText } from '../../../proto/base/resource-text.ts';
 import { TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import type { LogBarrier } from '../../../storage/messages/message-store.ts';
 import { Refusal } from '../base/refusal.ts';
 import { QueueCounters } from '../meters/queue-counters.ts';
 import { effectiveSettings, type QueueSettings } from './arguments.ts';
@@ -30,7 +31,8 @@ import { CreditQuestions } from './credit-questions.ts';
 import { DeliveryBudget } from './delivery-budget.ts';
 import { Dispatcher } from './dispatcher.ts';
 import { Lifetime, type LifetimeQueue } from './lifetime.ts';
-import type { LiveQueue } from './live-queue.ts';
+import type { LedQueue } from './live-queue.ts';
+import { LookAhead } from './look-ahead.ts';
 import { purge } from './purge.ts';
 import {
   type ConsumerSink,
@@ -57,7 +59,7 @@ import { type Holder, Unsettled } from './unsettled.ts';
 import { Upkeep, type UpkeepQueue } from './upkeep.ts';
 import { type GetQueue, Waiters } from './waiters.ts';
 
-export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, UpkeepQueue, GetQueue, QueueParts {
+export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, UpkeepQueue, GetQueue, QueueParts {
   readonly id: number;
   readonly isLed = true;
   definition: QueueDefinition;
@@ -68,19 +70,24 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   deadlineIndex = -1;
   deadlineAtMs = Number.POSITIVE_INFINITY;
 
+  /** Null unless the queue is replicated. */
+  readonly lookAhead: LookAhead | null;
   readonly contents: Contents;
   readonly unsettled: Unsettled;
   readonly scheduler: Scheduler;
   readonly lifetime: Lifetime;
   lastActiveMs = 0;
   isDeleted = false;
-  /** While true, the queue accepts messages and consumers, but delivers and expires nothing. Set before `start`. */
-  isOpening = false;
   /** Lets the user of an internal queue reject publishes. Null for other queues. */
   admit: ((message: Message) => boolean) | null = null;
   /** Replaces this object when the queue gets replicas. It has the holders of this node. */
   successor: Queue | null = null;
-  private isRetired = false;
+  /**
+   *   opening   a new leader collects the claims of its clients
+   *   serving   the usual state, and the first one of a queue without a roster
+   *   retired   the queue becomes replicated, and `successor` replaces this object. This state is final
+   */
+  private state: 'opening' | 'serving' | 'retired' = 'serving';
   private readonly upkeep: Upkeep;
   readonly waiters: Waiters;
   readonly returning = new Returning();
@@ -100,7 +107,9 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     this.returns = returns;
     // The user of an internal queue has its own limits, and may need all messages at once.
     this.unsettled = new Unsettled(isInternalQueue(definition) ? new DeliveryBudget() : context.deliveries);
-    this.contents = new Contents(this, definition, policy, context, returns);
+    const { permit, cluster, clock } = context;
+    this.lookAhead = permit === undefined ? null : new LookAhead(this, permit, cluster, clock.monotonicMs());
+    this.contents = new Contents(this, definition, policy, context, returns, this.lookAhead);
     this.scheduler = new Scheduler(this.contents.settings.isSingleActive);
     this.scheduler.setReplacesActive(this.settings.behaviour.replacesActive);
     this.lifetime = new Lifetime(this, context);
@@ -180,6 +189,24 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
 
   // Replication
 
+  /** While true, the queue delivers and expires nothing. */
+  get isOpening(): boolean {
+    return this.state !== 'serving';
+  }
+
+  get mayDeliver(): boolean {
+    return this.lookAhead?.isLeading ?? true;
+  }
+
+  probe(barrier: LogBarrier): void {
+    this.lookAhead?.probe(barrier);
+  }
+
+  /** Accepts messages and consumers, but delivers nothing until `startServing`. Call it before `start`. */
+  beginOpening(): void {
+    this.state = 'opening';
+  }
+
   /** Assigns a message to the holder that received it from the previous leader. */
   claim(holder: HolderId, item: QueuedMessage): void {
     const held = this.unsettled.holder(holder) ?? this.unsettled.open(holder, null, 0);
@@ -190,7 +217,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
 
   /** Starts deliveries after all claims were made. */
   startServing(): void {
-    this.isOpening = false;
+    this.state = 'serving';
     this.wake();
   }
 
@@ -200,8 +227,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
    * @param done called when all publishes are stored and answered, so that the log can be closed
    */
   closeForReplication(done: () => void, carry: Carry): void {
-    this.isOpening = true;
-    this.isRetired = true;
+    this.state = 'retired';
     for (const consumer of [...this.scheduler.all()]) {
       this.scheduler.remove(consumer.request.holder);
       consumer.sink.onCancelled(consumer.request.holder, 'failover');
@@ -232,7 +258,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   // Publishing and consuming
 
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome {
-    if (this.isRetired) return PublishOutcome.moved;
+    if (this.state === 'retired') return PublishOutcome.moved;
     if (this.isDeleted) return PublishOutcome.gone;
     if (this.admit !== null && !message.isRestored && !this.admit(message)) return PublishOutcome.rejected;
     if (!this.isDirty) this.wake();
@@ -270,7 +296,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     const consumer = this.scheduler.remove(holder);
     if (consumer !== null) {
       this.unsettled.endSubscription(holder);
-      this.contents.lookAhead?.onUse(this.context.clock.monotonicMs());
+      this.lookAhead?.onUse(this.context.clock.monotonicMs());
       this.afterConsumer();
     }
     this.lifetime.whenSettled(sink, () => sink.onQueueReply(this, token, { type: 'cancelled' }));
@@ -404,7 +430,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     contents.endTurn();
     this.browser?.step();
     const nowMs = this.context.clock.monotonicMs();
-    if (contents.lookAhead !== null) this.upkeep.wakeAt(contents.lookAhead.plan(nowMs));
+    if (this.lookAhead !== null) this.upkeep.wakeAt(this.lookAhead.plan(nowMs));
     this.creditQuestions?.answer(nowMs);
     const isFree = this.scheduler.isAnyFree;
     contents.balanceMemory(nowMs, isFree || this.waiters.hasGets, this.scheduler.count > 0);
@@ -498,8 +524,8 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   }
 
   private isGone(sink: QueueReplySink, token: number): boolean {
-    if (this.isRetired) sink.onQueueReply(this, token, { type: 'moved' });
+    if (this.state === 'retired') sink.onQueueReply(this, token, { type: 'moved' });
     else if (this.isDeleted) sink.onQueueReply(this, token, { type: 'gone' });
-    return this.isRetired || this.isDeleted;
+    return this.state === 'retired' || this.isDeleted;
   }
 }

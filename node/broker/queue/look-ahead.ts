@@ -23,13 +23,13 @@ import type { Waiters } from './waiters.ts';
 
 interface LookingQueue extends Queue {
   readonly contents: {
-    isBusy: boolean;
-    hasEarly: boolean;
-    isDeathWaiting: boolean;
-    isAllReady: boolean;
-    log: QueueLog;
-    lanes: ReadyLanes;
-    dying: { onStored(): void };
+    readonly isBusy: boolean;
+    readonly hasEarly: boolean;
+    readonly isDeathWaiting: boolean;
+    readonly isAllReady: boolean;
+    readonly log: QueueLog;
+    readonly lanes: ReadyLanes;
+    readonly dying: { onStored(): void };
     releaseEarly(position: number): void;
   };
   readonly waiters: Waiters;
@@ -51,11 +51,11 @@ const LINGER_MS = 1000;
 const NEVER = Number.POSITIVE_INFINITY;
 
 export class LookAhead implements PermitUser {
-  /** See `Bound.isDoubtful`. */
-  isDoubtful: boolean;
   private readonly queue: LookingQueue;
-  readonly permit: Permit;
+  private readonly permit: Permit;
   private readonly cluster: ClusterFacts;
+  /** Whether the next bounds are doubtful (`Bound.isDoubtful`). Once false, it stays false in this epoch. */
+  private hasDoubt: boolean;
   /** Without the feature, the log has no bound, which allows everything. */
   private isEnabled = false;
   private usedUntilMs = 0;
@@ -66,10 +66,10 @@ export class LookAhead implements PermitUser {
   /** The sum of the prefetches, and the number of consumers for which it was computed in this period. */
   private prefetch = 0;
   private consumerCount = -1;
-  /** True if a delivery or a dead letter has to wait for a higher bound. */
-  private isAwaited = false;
-  /** True if that concerns a delivery. New messages must not expire meanwhile. */
-  isHoldingBack = false;
+  /** True if a message was beyond the bound. It ends when more is allowed, or when a `plan` leaves the bound as it is. */
+  private isRaiseNeeded = false;
+  /** True if the last message that was offered to `takes` was beyond the bound, and nothing more has been allowed since. */
+  private isDeliveryWaiting = false;
   /** True if the lead has grown since the last `plan`. A bound that is still uncommitted is then too low. */
   private hasGrown = false;
 
@@ -77,15 +77,43 @@ export class LookAhead implements PermitUser {
     this.queue = queue;
     this.permit = permit;
     this.cluster = cluster;
-    this.isDoubtful = permit.findsDoubt(queue.definition.type === 'classic');
+    this.hasDoubt = permit.findsDoubt(queue.definition.type === 'classic');
     if (permit.inherited.isOpen && !permit.inherited.isDoubtful) this.usedUntilMs = nowMs + LINGER_MS;
-    permit.user = this;
+    permit.attach(this);
     if (cluster.hasFeature('delivery_bounds')) permit.renew();
   }
 
-  /** See `Permit`. */
+  /** False during a hand-over, and while this node may have been replaced. */
   get isLeading(): boolean {
     return this.permit.isLeading;
+  }
+
+  /** Like `isLeading`, but it stays true during a hand-over. */
+  get isWitnessed(): boolean {
+    return this.permit.isWitnessed;
+  }
+
+  get isHandingOver(): boolean {
+    return this.permit.isHandingOver;
+  }
+
+  /** True while a lone bound applies (rule 61). */
+  get isLone(): boolean {
+    return this.permit.isLone;
+  }
+
+  /** True while commits are late in a queue that goes on delivering without them. */
+  get isLagging(): boolean {
+    return this.permit.isLagging;
+  }
+
+  get isDoubtful(): boolean {
+    return this.hasDoubt;
+  }
+
+  /** True while the next delivery waits for a higher bound. New messages must not expire meanwhile. */
+  get isHoldingBack(): boolean {
+    return this.isDeliveryWaiting;
   }
 
   get isBusy(): boolean {
@@ -107,7 +135,7 @@ export class LookAhead implements PermitUser {
   /** Returns whether the bound includes a message. If not, it is raised, and `onPermitted` follows. */
   includes(item: QueuedMessage): boolean {
     if (item.position < this.permit.below(item.lane)) return true;
-    this.isAwaited = true;
+    this.isRaiseNeeded = true;
     return false;
   }
 
@@ -115,8 +143,8 @@ export class LookAhead implements PermitUser {
   takes(item: QueuedMessage): boolean {
     const isIncluded = this.includes(item);
     if (isIncluded) this.count++;
-    else if (!this.isHoldingBack) this.grow();
-    this.isHoldingBack = !isIncluded;
+    else if (!this.isDeliveryWaiting) this.grow();
+    this.isDeliveryWaiting = !isIncluded;
     return isIncluded;
   }
 
@@ -134,8 +162,8 @@ export class LookAhead implements PermitUser {
 
   /** Called when every node has repeated the publishes that it had sent to former leaders. */
   endDoubt(): void {
-    if (!this.isDoubtful) return;
-    this.isDoubtful = false;
+    if (!this.hasDoubt) return;
+    this.hasDoubt = false;
     this.queue.wake();
   }
 
@@ -157,23 +185,31 @@ export class LookAhead implements PermitUser {
   plan(nowMs: number): number {
     this.isEnabled ||= this.cluster.hasFeature('delivery_bounds');
     if (!this.isEnabled) return NEVER;
-    const { permit, isAwaited } = this;
+    const { permit, isRaiseNeeded } = this;
     if (permit.isOverridden) return NEVER;
     const { scheduler, contents } = this.queue;
     const isUsed = scheduler.count > 0 || nowMs < this.usedUntilMs;
     const recent = this.count + this.formerCount;
     const lead = !isUsed ? 0 : 1 + (contents.lanes.count === 0 ? 0 : Math.max(recent, this.prefetchSum()));
-    const isOutdated = permit.wanted.isOpen !== isUsed || permit.wanted.isDoubtful !== this.isDoubtful;
     // A period lasts until the bound is committed, so that the lead grows if commits are slow.
     if (!permit.isChanging && nowMs >= this.periodEndMs) this.beginPeriod(nowMs);
-    const mayMove = !permit.isChanging || this.hasGrown;
+    if (this.needsNewBound(isUsed, lead)) permit.want(this.boundOf(lead));
     this.hasGrown = false;
-    if (isOutdated || (mayMove && (isUsed ? this.isOff(lead) : isAwaited))) permit.want(this.boundOf(lead));
-    this.isAwaited = isAwaited && permit.isChanging;
-    if (isAwaited || this.isOpening) permit.hurry();
+    this.isRaiseNeeded = isRaiseNeeded && permit.isChanging;
+    if (isRaiseNeeded || this.isOpening) permit.hurry();
     const shrinksAtMs = recent > this.prefetch && contents.lanes.count > 0 ? this.periodEndMs : NEVER;
     const endsAtMs = isUsed && scheduler.count === 0 ? this.usedUntilMs : NEVER;
     return permit.isChanging ? NEVER : Math.min(shrinksAtMs, endsAtMs);
+  }
+
+  private needsNewBound(isUsed: boolean, lead: number): boolean {
+    const { wanted, isChanging } = this.permit;
+    // The first consumer has come, the last one has gone, or the doubt has ended.
+    if (wanted.isOpen !== isUsed || wanted.isDoubtful !== this.hasDoubt) return true;
+    // Another bound is on its way, and it was chosen for the present lead.
+    if (isChanging && !this.hasGrown) return false;
+    // Without consumers, only dead letters can need a higher bound.
+    return isUsed ? this.isOff(lead) : this.isRaiseNeeded;
   }
 
   private beginPeriod(nowMs: number): void {
@@ -218,11 +254,11 @@ export class LookAhead implements PermitUser {
 
   /** Call it before the lanes are cleared. */
   stop(): void {
-    this.permit.user = null;
+    this.permit.detach();
   }
 
   onPermitted(): void {
-    this.isAwaited = this.isHoldingBack = false;
+    this.isRaiseNeeded = this.isDeliveryWaiting = false;
     this.queue.contents.dying.onStored();
     this.queue.wake();
   }

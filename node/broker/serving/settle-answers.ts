@@ -20,7 +20,7 @@ export const UNANSWERED_MAX = 1000;
  */
 const STALLED_MAX = 90_000;
 
-type SettledQueue = Queue & Partial<Pick<LocalQueue, 'contents'>>;
+type SettledQueue = Queue & Partial<Pick<LocalQueue, 'lookAhead'>>;
 
 interface AnswerTimes {
   readonly deadlines: Deadlines;
@@ -57,8 +57,7 @@ export class SettleAnswers implements QueueReplySink, DeadlineItem {
     this.through = Math.max(this.through, through);
     if (isUrgent || this.through - this.asked >= UNANSWERED_MAX) this.urgent = this.through;
     const old = this.through - STALLED_MAX;
-    if (old - this.answered >= UNANSWERED_MAX && this.queue.contents?.lookAhead?.permit.isLagging === true)
-      this.answer(old);
+    if (old - this.answered >= UNANSWERED_MAX && this.queue.lookAhead?.isLagging === true) this.answer(old);
     this.plan();
   }
 

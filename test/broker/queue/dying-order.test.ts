@@ -9,9 +9,9 @@ import { message } from '../support/messages.ts';
 
 for (const lacking of ['witness', 'bound'] as const) {
   test(`a dead letter that has waited for a ${lacking} precedes one that dies as soon as the witnesses are back`, () => {
-    const permit = { isWitnessed: lacking !== 'witness', isLone: false };
     let isIncluded = lacking !== 'bound';
-    const owner = { lookAhead: { permit, includes: () => isIncluded }, settings: { behaviour: {} }, onDyingRoom() {} };
+    const lookAhead = { isWitnessed: lacking !== 'witness', isLone: false, includes: () => isIncluded };
+    const owner = { lookAhead, settings: { behaviour: {} }, onDyingRoom() {} };
     const published: string[] = [];
     const deadLetters = {
       flowOf: () => null,
@@ -24,9 +24,9 @@ for (const lacking of ['witness', 'bound'] as const) {
       dying.bury(item, 'expired');
     };
     bury(1);
-    [permit.isWitnessed, isIncluded] = [false, true];
+    [lookAhead.isWitnessed, isIncluded] = [false, true];
     if (lacking === 'bound') dying.onStored();
-    permit.isWitnessed = true; // `onStored` follows only with the next tick
+    lookAhead.isWitnessed = true; // `onStored` follows only with the next tick
     bury(2);
     dying.onStored();
     assert.deepEqual(published, ['1', '2']);

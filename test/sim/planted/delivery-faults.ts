@@ -20,7 +20,7 @@ export const DELIVERY_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a leader that may have been replaced makes no dead letters (rule 57)',
     file: 'node/broker/queue/dying.js',
-    from: 'this.owner.lookAhead?.permit.isWitnessed !== false',
+    from: 'this.owner.lookAhead?.isWitnessed !== false',
     to: 'true',
     by: REPLACED,
   },
@@ -125,7 +125,7 @@ export const DELIVERY_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a lone leader sends dead letters before their commit (rule 64)',
     file: 'node/broker/queue/dying.js',
-    from: 'lookAhead?.permit.isLone === true',
+    from: 'lookAhead?.isLone === true',
     to: 'false',
     by: LONE,
   },

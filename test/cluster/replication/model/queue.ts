@@ -57,7 +57,7 @@ export class ModelQueue {
     this.markedBelow = Math.min(this.permit.inherited.below(0), leader.nextPosition);
     this.handedOutBelow = this.markedBelow;
     if (world.hasBounds) this.permit.renew();
-    this.permit.user = { isBusy: false, isStarving: true, onStoredAlone() {}, onPermitted() {}, onLastBound() {} };
+    this.permit.attach({ isBusy: false, isStarving: true, onStoredAlone() {}, onPermitted() {}, onLastBound() {} });
     this.permit.append();
     if (leader.epoch % 2 === 1) this.lowerBound();
     for (const position of this.log.now.messages.keys()) {
