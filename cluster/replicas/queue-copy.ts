@@ -63,15 +63,13 @@ export class QueueCopy implements LeaderOutput {
   changedAt: number;
   leader: LeaderLog | null = null;
   follower: FollowerLog | null = null;
-  /** True while a call of `flush` is requested or running. */
-  isWoken = false;
-  /** Since when settles or the watermark wait for the next write. Infinity if they do not. */
-  heldSinceMs = Infinity;
-  /** See `BUSY_MS`. */
-  isBusy = false;
   private readonly host: CopyHost;
   /** Null while the broker does not serve this queue. */
   private commits: CommitListener | null = null;
+  /** `running` also covers the wake-ups that the flush itself causes. */
+  private flushState: 'idle' | 'requested' | 'running' = 'idle';
+  private holdBeganMs = Infinity;
+  private hasFrequentBatches = false;
   /** True during a hand-over. The log continues without the broker until another node leads. */
   isHandingOver = false;
   private endsAtMs = 0;
@@ -96,6 +94,21 @@ export class QueueCopy implements LeaderOutput {
   /** True while the broker uses this queue's log. */
   get isLeading(): boolean {
     return this.commits !== null;
+  }
+
+  /** True while a call of `flush` is requested or running. */
+  get isWoken(): boolean {
+    return this.flushState !== 'idle';
+  }
+
+  /** Since when settles or the watermark wait for the next write. Infinity if they do not. */
+  get heldSinceMs(): number {
+    return this.holdBeganMs;
+  }
+
+  /** See `BUSY_MS`. */
+  get isBusy(): boolean {
+    return this.hasFrequentBatches;
   }
 
   /** True if this replica needs no periodic calls of `advance`. */
@@ -194,6 +207,13 @@ export class QueueCopy implements LeaderOutput {
    * @returns true if operations were sent
    */
   flush(nowMs: number, advanceAfterMs: number): boolean {
+    this.flushState = 'running';
+    const hasSent = this.sendIfDue(nowMs, advanceAfterMs);
+    this.flushState = 'idle';
+    return hasSent;
+  }
+
+  private sendIfDue(nowMs: number, advanceAfterMs: number): boolean {
     const { leader, sent, host } = this;
     this.follower?.compare();
     if (leader === null) return false;
@@ -215,17 +235,28 @@ export class QueueCopy implements LeaderOutput {
   private send(leader: LeaderLog, nowMs: number): void {
     if (!leader.flush()) return;
     if (leader.lastPublish > this.sent) {
-      this.isBusy = nowMs - this.publishedAtMs <= BUSY_MS;
+      this.hasFrequentBatches = nowMs - this.publishedAtMs <= BUSY_MS;
       this.publishedAtMs = nowMs;
     }
-    leader.isAwaited = false;
-    this.heldSinceMs = Infinity;
+    leader.onBatchSent();
+    this.holdBeganMs = Infinity;
     this.sent = this.replica.last;
   }
 
+  /** Records that settles or the watermark wait for the next write. A wait that has begun earlier continues. */
+  beginHold(nowMs: number): void {
+    this.holdBeganMs = Math.min(this.holdBeganMs, nowMs);
+  }
+
+  /** Ends that wait. The next `flush` sends them. */
+  endHold(): void {
+    this.holdBeganMs = Infinity;
+    this.leader?.endDelay();
+  }
+
   onDelayEnded(): void {
-    if (this.replica.last <= this.sent && this.leader?.isAwaited !== true) return;
-    if (this.leader !== null) this.leader.isAwaited = true;
+    if (this.replica.last <= this.sent && this.leader?.isBatchDue !== true) return;
+    this.leader?.endDelay();
     this.wake();
   }
 
@@ -400,8 +431,8 @@ export class QueueCopy implements LeaderOutput {
   }
 
   wake(): void {
-    if (this.isWoken) return;
-    this.isWoken = true;
+    if (this.flushState !== 'idle') return;
+    this.flushState = 'requested';
     this.host.scheduler.wake(this);
   }
 }

@@ -44,7 +44,7 @@ export class SendScheduler {
   }
 
   hold(copy: QueueCopy, nowMs: number): void {
-    copy.heldSinceMs = Math.min(copy.heldSinceMs, nowMs);
+    copy.beginHold(nowMs);
     this.held.add(copy);
     if (this.holdTimer === 'off') this.startHoldTimer(HELD_MS_MAX);
   }
@@ -60,11 +60,7 @@ export class SendScheduler {
   private flushHeld(nowMs: number, isWriting: boolean): void {
     const copies: QueueCopy[] = [];
     this.takeHeld(nowMs, isWriting, copies);
-    for (const copy of copies) {
-      if (copy.leader === null) continue;
-      copy.leader.isAwaited = true;
-      if (!copy.isWoken) this.host.flushCopy(copy, nowMs);
-    }
+    for (const copy of copies) if (copy.leader !== null && !copy.isWoken) this.host.flushCopy(copy, nowMs);
   }
 
   /** Moves the held replicas that must send now to `taken`. */
@@ -73,7 +69,7 @@ export class SendScheduler {
     for (const copy of this.held) {
       if (copy.heldSinceMs < Infinity) {
         if (!isDue || (copy.isBusy && nowMs - copy.heldSinceMs < OWN_BATCH_MS)) continue;
-        copy.heldSinceMs = Infinity;
+        copy.endHold();
         taken.push(copy);
       }
       this.held.delete(copy);

@@ -135,7 +135,7 @@ export class Followers {
   }
 
   /** Returns true while the leader expects a join or an answer from this replica. */
-  isAwaited(nodeId: string, nowMs: number): boolean {
+  expectsAnswerFrom(nodeId: string, nowMs: number): boolean {
     const feed = this.get(nodeId);
     return feed === undefined ? !this.isAbsent(nodeId, nowMs) : feed.owesSinceMs >= 0;
   }

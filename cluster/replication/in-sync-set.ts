@@ -44,8 +44,8 @@ export class InSyncSet {
   private isProposalOpen = false;
   /** Members of the required set, except this node. */
   required: readonly string[] = [];
-  /** True if nothing could be committed for `SILENCE_MS_MAX`. No mirror is awaited then. */
-  isStuck = false;
+  /** The argument of the last `review`. */
+  private isStuck = false;
 
   constructor(self: string, role: QueueRole, nodes: LeaderNode['health']) {
     this.self = self;
@@ -84,8 +84,10 @@ export class InSyncSet {
   /**
    * Returns the change to propose now, or null. The change counts for the required set from this moment on.
    * @param loneAt see `InSyncChange`; -1 if there is none
+   * @param isStuck nothing could be committed for `SILENCE_MS_MAX`. No mirror is expected back then
    */
-  review(healthOf: (nodeId: string) => ReplicaHealth, loneAt = -1): InSyncChange | null {
+  review(healthOf: (nodeId: string) => ReplicaHealth, loneAt = -1, isStuck = false): InSyncChange | null {
+    this.isStuck = isStuck;
     if (this.isProposalOpen || (loneAt < 0 && this.isSettled(healthOf))) return null;
     const { role } = this;
     const grown = role.replicas.filter(
@@ -136,15 +138,15 @@ export class InSyncSet {
     return this.role.marked.includes(nodeId) && !marked.includes(nodeId);
   }
 
-  /** A marked member is not awaited, because its process has ended since it was complete. */
-  private isAwaited(nodeId: string): boolean {
+  /** A marked member is not expected back, because its process has ended since it was complete. */
+  private isExpectedBack(nodeId: string): boolean {
     return !this.isStuck && this.role.awaited.includes(nodeId) && !this.role.marked.includes(nodeId);
   }
 
   /** Returns whether `rest` has a second copy that is as good as that of `member`. */
   private hasSecondCopy(rest: readonly ReplicaRole[], member: ReplicaRole): boolean {
     return rest.some(
-      ({ nodeId, isDisc }) => nodeId !== this.self && this.isAwaited(nodeId) && (isDisc || !member.isDisc),
+      ({ nodeId, isDisc }) => nodeId !== this.self && this.isExpectedBack(nodeId) && (isDisc || !member.isDisc),
     );
   }
 
@@ -154,7 +156,7 @@ export class InSyncSet {
     for (const member of members) {
       if (member.nodeId === this.self || healthOf(member.nodeId) !== ReplicaHealth.lost) continue;
       const rest = kept.filter((other) => other !== member);
-      if (this.isAwaited(member.nodeId) && !this.hasSecondCopy(rest, member)) continue;
+      if (this.isExpectedBack(member.nodeId) && !this.hasSecondCopy(rest, member)) continue;
       if (!member.isDisc || rest.filter((other) => other.isDisc).length >= Math.max(1, this.role.minInSync))
         kept = rest;
     }
@@ -182,7 +184,7 @@ export class InSyncSet {
       const isGoing = (other: ReplicaRole): boolean =>
         severity === Severity.slow && role.leaving.includes(other.nodeId);
       const better = members.filter((other) => isReliable(other) && isBetter(other) && !isGoing(other));
-      return better.length < Math.max(this.isAwaited(nodeId) ? 2 : 1, role.minInSync);
+      return better.length < Math.max(this.isExpectedBack(nodeId) ? 2 : 1, role.minInSync);
     });
   }
 

@@ -68,8 +68,8 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
   private nowMs: number;
   /** True if the followers must be sent the watermark even without new operations. */
   isWatermarkDue = false;
-  /** True if the next batch must not be delayed. Initially true, because clients are waiting for the new leader. */
-  isAwaited = true;
+  /** `due` lasts from `hurry` or `endDelay` until `onBatchSent`. Clients are waiting for the first batch of a new leader. */
+  private nextBatch: 'may-wait' | 'due' = 'due';
   /** The last time at which `advance` found that `lastSeen` was committed, which means that commits keep up. */
   private flowedMs: number;
   /** Since when operations wait without any commit. Infinity if none wait. */
@@ -118,7 +118,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
   private forgetBound(): void {
     const flags = this.role.loneRoute === undefined ? 0 : BoundFlag.lone;
     this.syncTarget = this.append(OperationKind.bound, true, UNKNOWN_BOUND.toNumbers(flags));
-    this.isAwaited = true;
+    this.endDelay();
   }
 
   /**
@@ -331,10 +331,25 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     return true;
   }
 
-  /** Ends the delay of new operations, because a client may be waiting until they are committed. */
+  /** True if the next batch must not be delayed. */
+  get isBatchDue(): boolean {
+    return this.nextBatch === 'due';
+  }
+
+  /** Ends the delay of new operations and requests a `flush`, because a client may be waiting until they are committed. */
   hurry(): void {
-    this.isAwaited = true;
+    this.nextBatch = 'due';
     this.output.wake();
+  }
+
+  /** Like `hurry`, for a caller that has already arranged a `flush`. */
+  endDelay(): void {
+    this.nextBatch = 'due';
+  }
+
+  /** Called after a `flush` that has sent the batch. Later operations may be delayed again. */
+  onBatchSent(): void {
+    this.nextBatch = 'may-wait';
   }
 
   /** Requests a call of `flush`. */
@@ -502,7 +517,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     if (this.inheritance.state === 'unchecked') return false;
     const isSent = this.followers.isAllSent && !this.bodies.isOwing;
     if (this.deferredJoins.size > 0 || this.replica.watermark < this.replica.last || !isSent) return false;
-    return this.set.required.every((nodeId) => !this.followers.isAwaited(nodeId, this.nowMs));
+    return this.set.required.every((nodeId) => !this.followers.expectsAnswerFrom(nodeId, this.nowMs));
   }
 
   /** Ends the leadership. Nothing is confirmed afterwards. */
@@ -564,9 +579,9 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
 
   private review(): void {
     if (this.isStopped) return;
-    this.set.isStuck = this.nowMs - this.stuckSinceMs >= SILENCE_MS_MAX;
+    const isStuck = this.nowMs - this.stuckSinceMs >= SILENCE_MS_MAX;
     const needsNote = !this.isLoneBoundSafe && !this.isOwnDiskEnough;
-    const change = this.set.review(this.healthOf, needsNote ? this.loneAt : -1);
+    const change = this.set.review(this.healthOf, needsNote ? this.loneAt : -1, isStuck);
     if (change === null) return;
     this.output.propose(change);
   }

@@ -22,7 +22,7 @@ export const KEPT_MS = 40;
 
 /** Implemented by `LeaderLog`. */
 export interface SendState {
-  readonly isAwaited: boolean;
+  readonly isBatchDue: boolean;
   readonly isWatermarkDue: boolean;
   readonly nextPosition: number;
   readonly lastPublish: number;
@@ -40,7 +40,7 @@ export function whenToSend(
   queue: { readonly hasHeldSettles?: boolean } | null,
 ): 'now' | 'soon' | 'with-next-write' | 'nothing' {
   const unsentCount = log.nextPosition - 1 - sent;
-  if (log.isAwaited || unsentCount >= DELAYED_MAX) return 'now';
+  if (log.isBatchDue || unsentCount >= DELAYED_MAX) return 'now';
   // Consumers of the other types get only committed messages, so they wait for this batch.
   if (log.lastPublish > sent) return type === 'classic' ? 'soon' : 'now';
   if (queue === null || type === 'stream' || !log.hasSentToAll(sent)) return unsentCount > 0 ? 'soon' : 'now';

@@ -335,11 +335,11 @@ test('a message that a quorum queue moves to its end is there once if the epoch 
 test('a barrier ends the delay of a commit, unless no client waits for it', async () => {
   const bench = new Bench();
   const log = await bench.lead();
-  bench.leader!.isAwaited = false;
+  bench.leader!.onBatchSent();
   log.barrier(bench.listener, 1, true);
-  assert.equal(bench.leader!.isAwaited, false);
+  assert.equal(bench.leader!.isBatchDue, false);
   log.barrier(bench.listener, 2);
-  assert.equal(bench.leader!.isAwaited, true);
+  assert.equal(bench.leader!.isBatchDue, true);
   bench.append('a');
   await bench.committed();
   assert.deepEqual(bench.listener.barriers, [1, 2]);

@@ -1,7 +1,7 @@
 /** Tests when the delays end that `whenToSend` asks for (decision 0025). The test ends the timers and the turns. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { QueueCopy } from '../../../cluster/replicas/queue-copy.ts';
+import { QueueCopy } from '../../../cluster/replicas/queue-copy.ts';
 import { SendScheduler } from '../../../cluster/replicas/send-scheduler.ts';
 import { BATCH_DELAY_MS, HELD_MS_MAX, OWN_BATCH_MS } from '../../../cluster/replication/when-to-send.ts';
 
@@ -16,7 +16,12 @@ class Bench {
 
   copy(name: string, isBusy = false): QueueCopy {
     const onDelayEnded = (): void => void this.names.push(name);
-    return { name, isBusy, heldSinceMs: Infinity, leader: {}, onDelayEnded } as QueueCopy;
+    const leader = { isBatchDue: false, endDelay: () => (leader.isBatchDue = true) };
+    const copy = new QueueCopy({} as never, {} as never, {} as never, 1, 1);
+    for (const [key, value] of Object.entries({ name, isBusy, leader, onDelayEnded })) {
+      Object.defineProperty(copy, key, { value });
+    }
+    return copy;
   }
 
   /** Returns the length of the only timer. */
@@ -56,10 +61,10 @@ test('without another batch, settles are held for a limited time from the oldest
   scheduler.hold(early, 0);
   scheduler.hold(late, 10);
   scheduler.hold(late, 15);
-  early.heldSinceMs = Infinity; // it has sent a batch
+  early.endHold(); // it has sent a batch
   assert.equal(bench.endTimer(), HELD_MS_MAX);
   scheduler.flush(HELD_MS_MAX);
   assert.deepEqual([bench.names, bench.endTimer()], [[], 10]);
   scheduler.flush(HELD_MS_MAX + 10);
-  assert.deepEqual([bench.names, late.leader!.isAwaited, bench.timers], [['late'], true, []]);
+  assert.deepEqual([bench.names, late.leader!.isBatchDue, bench.timers], [['late'], true, []]);
 });

@@ -257,7 +257,7 @@ export const RECORD_FAULTS: readonly PlantedFault[] = [
   {
     name: 'the last mirror stays in sync while it is sick (rule 55)',
     file: 'cluster/replication/in-sync-set.js',
-    from: 'this.isAwaited(nodeId) ? 2 : 1',
+    from: 'this.isExpectedBack(nodeId) ? 2 : 1',
     to: '1',
     by: { walks: 'two' },
   },
