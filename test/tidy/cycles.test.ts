@@ -25,10 +25,8 @@ const BACK_REFERENCES: readonly (readonly [from: string, to: string])[] = [
   // Exchanges and bindings form a graph, which `Matches` walks.
   ['exchange/binding exchange/matches', 'exchange/exchange'],
   // Parts of one object, which work on the state of their owner.
-  ['queue/blocked queue/departures queue/eviction queue/groups', 'queue/contents'],
-  ['queue/purge queue/regrouping queue/returner', 'queue/contents'],
+  ['queue/eviction', 'queue/contents'],
   ['proxy/remote-holders', 'proxy/queue-client'],
-  ['stored/inlet', 'stored/exchange-queues'],
   // A client and the node of its leader call each other.
   ['proxy/remote-leader', 'proxy/queue-client'],
 ];

@@ -9,7 +9,7 @@ import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { within } from '../../base/within.ts';
 import { SLICE_BYTES_MAX } from '../../broker/queue/browser.ts';
 import type { LogRequest, LogSlice } from '../../broker/queue/contents-owner.ts';
-import { type Cursors, Watch } from '../../broker/queue/departures.ts';
+import type { Cursors, Watch } from '../../broker/queue/departures.ts';
 import type { LocalQueue } from '../../broker/queue/local-queue.ts';
 import { byPosition } from '../../broker/queue/ordered-ring.ts';
 import type { QueueReply } from '../../broker/queue/queue.ts';
@@ -67,7 +67,7 @@ export async function answerAsLeader(
     const { cursors, until } = question;
     if (watch?.state === 'open' && watch.end !== null) return sliceOf(queue, watch, cursors, until);
     // A message that is requeued without end would leave its position during every read.
-    const brief = new Watch(queue.contents, { freeBytes: SLICE_BYTES_MAX }, 0);
+    const brief = queue.contents.watchForBackup({ freeBytes: SLICE_BYTES_MAX }, 0);
     brief.cut();
     const slice = await sliceOf(queue, brief, cursors, until).finally(() => brief.close());
     return slice && { ...slice, isWatched: false };

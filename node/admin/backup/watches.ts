@@ -3,7 +3,7 @@
  * memory, and end if their backup falls silent. A backup notices a missing watch when it reads the queue.
  */
 
-import { Watch, type WatchBudget } from '../../broker/queue/departures.ts';
+import type { Watch, WatchBudget } from '../../broker/queue/departures.ts';
 import { ledQueueOf } from '../../broker/stored/internal-queues.ts';
 import type { Topology } from '../../broker/topology/topology.ts';
 
@@ -41,7 +41,7 @@ export class Watches {
     for (const [id, from] of step.type === 'watch' ? step.queues : []) {
       const queue = ledQueueOf(topology.queuesById.get(id)?.queue ?? null);
       if (queue === null || queue.isDeleted || cut.byQueue.has(id)) continue;
-      cut.byQueue.set(id, new Watch(queue.contents, this.budget, from));
+      cut.byQueue.set(id, queue.contents.watchForBackup(this.budget, from));
     }
     if (step.type === 'cut') for (const watch of cut.byQueue.values()) watch.cut();
     if (KEPT_BYTES_MAX - this.budget.freeBytes < URGENT_BYTES) return { urgent: [] };

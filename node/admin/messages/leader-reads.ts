@@ -180,7 +180,7 @@ async function retryDelayed(queue: LocalQueue): Promise<{ readonly count: number
   returner.releaseAll();
   queue.wake();
   while (queue.contents.delayed?.isReleasing === true) await pause(RETRY_MS);
-  returner.ignoresStored = false;
+  returner.onStoredReleased();
   return (await isStored(queue)) ? { count } : 'lost';
 }
 

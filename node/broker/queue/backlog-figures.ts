@@ -7,6 +7,9 @@ import type { QueueParts } from './queue-status.ts';
 /**
  * Returns the age of the oldest ready, delayed, blocked or unsettled message. It is 0 for an empty queue, and null until
  * a recovered queue has read from disk. A message that was requeued at the tail counts when it is first in its lane.
+ *
+ * It visits every unsettled message, whose number `DeliveryBudget` limits. They are not in the order of their arrival,
+ * and keeping such an order would add work to every delivery.
  */
 export function oldestMessageMs({ contents, unsettled }: QueueParts, messageTimeMs: number): number | null {
   let oldestMs = Math.min(messageTimeMs, contents.aside?.oldestArrivalMs() || messageTimeMs);

@@ -7,12 +7,19 @@
  * apply as usual. This class keeps the order; `Groups` decides about the slots.
  */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import type { Contents } from './contents.ts';
 import { Cell, PositionList } from './position-list.ts';
 import type { ReadyLane } from './ready-lane.ts';
+import type { ReadyLanes } from './ready-lanes.ts';
+import type { SetAside } from './set-aside.ts';
 
 /** A group reads ahead within this many positions, because one read returns about that many messages. */
 const AHEAD_POSITIONS_MAX = 128;
+
+/** The two places of a message that waits for a slot. Reading `setAside` creates it. */
+export interface BlockedOwner {
+  readonly lanes: ReadyLanes;
+  readonly setAside: SetAside;
+}
 
 export class Group {
   readonly hash: number;
@@ -65,14 +72,14 @@ class Waiting extends Cell {
 export class Blocked {
   /** Blocked messages, without the offered ones. */
   count = 0;
-  private readonly contents: Contents;
+  private readonly contents: BlockedOwner;
   private readonly byPosition = new Map<number, Waiting>();
   /** The blocked and offered messages of all groups. */
   private readonly byLane = new Map<number, PositionList>();
   /** The parts of `count`, by lane. */
   private counts: number[] = [];
 
-  constructor(contents: Contents) {
+  constructor(contents: BlockedOwner) {
     this.contents = contents;
   }
 

@@ -22,24 +22,30 @@ import { inheritCount } from './carried-count.ts';
 import type { ContentsOwner } from './contents-owner.ts';
 import type { QueueContext } from './context.ts';
 import { Delayed } from './delayed.ts';
-import type { Departures } from './departures.ts';
-import { contentOf, Dying, type DyingOwner } from './dying.ts';
+import { Departures, Watch, type WatchBudget } from './departures.ts';
+import { Dying, type DyingOwner } from './dying.ts';
 import { Eviction } from './eviction.ts';
 import { QueueFlow } from './flow.ts';
-import { Groups } from './groups.ts';
+import { Groups, type GroupsOwner } from './groups.ts';
+import { contentOf, InTransit } from './in-transit.ts';
 import type { LookAhead } from './look-ahead.ts';
 import { WATCHED_COUNT } from './loop-detector.ts';
-import type { Purged } from './purge.ts';
 import { type EffectivePolicy, PublishOutcome, type PublishSink } from './queue.ts';
 import { laneOf, ReadyLanes } from './ready-lanes.ts';
 import { Repeats } from './repeats.ts';
-import { Returner } from './returner.ts';
+import { Returner, type ReturnerOwner } from './returner.ts';
 import type { ReturnRule } from './returns.ts';
+import { Revivals } from './revivals.ts';
 import { SetAside } from './set-aside.ts';
 import { Uncommitted } from './uncommitted.ts';
+import type { ContentWaiter } from './waiting-for-content.ts';
 
-export class Contents implements QueueLogListener, DyingOwner {
+/** Maximum number of purged messages that are settled in one turn. */
+const PURGED_PER_TURN_MAX = 16_384;
+
+export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, GroupsOwner, ReturnerOwner {
   readonly lanes: ReadyLanes;
+  readonly inTransit = new InTransit();
   readonly dying: Dying;
   readonly eviction: Eviction;
   readonly flow: QueueFlow;
@@ -54,7 +60,6 @@ export class Contents implements QueueLogListener, DyingOwner {
   aside: SetAside | null = null;
   delayed: Delayed | null = null;
   departures: Departures | null = null;
-  purged: Purged | null = null;
   settings: QueueSettings;
   /** See `ReturnRule.countsReturns`. A field, because every delivery reads it. */
   countsReturns = false;
@@ -77,6 +82,10 @@ export class Contents implements QueueLogListener, DyingOwner {
   private isDyingOff = false;
   /** Null until the first idempotent publish. */
   private knownRepeats: Repeats | null = null;
+  /** Null until a message must be read for a copy. */
+  private revivals: Revivals | null = null;
+  /** The purged messages that are not settled yet, or null if there are none. The last one is next. */
+  private purged: QueuedMessage[] | null = null;
 
   constructor(
     queue: ContentsOwner,
@@ -104,8 +113,8 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.uncommitted = context.positions === null ? null : new Uncommitted();
     this.ownNext = nextPosition;
     this.eviction = new Eviction(this, queue, context.deadLetters);
-    this.returner = new Returner(this, queue, context);
-    if (lanes.length > 0) this.lanes.restsUntilMs = context.firstReads.plan(context.clock.monotonicMs());
+    this.returner = new Returner(this, queue.id, context);
+    if (lanes.length > 0) this.lanes.delayFirstRead(context.firstReads.plan(context.clock.monotonicMs()));
     for (const lane of lanes) {
       this.lanes.recover(lane, nextPosition - 1);
       queue.counters.recovered += lane.count;
@@ -235,7 +244,8 @@ export class Contents implements QueueLogListener, DyingOwner {
    */
   get isBusy(): boolean {
     if (this.departures !== null && this.departures.leaving.size > 0) return true;
-    return this.dying.isInFlight || (this.settings.overflow !== 'drop-head' && !this.awaiting.isEmpty);
+    const hasDeadLetters = this.inTransit.count > (this.revivals?.count ?? 0);
+    return hasDeadLetters || (this.settings.overflow !== 'drop-head' && !this.awaiting.isEmpty);
   }
 
   get isAllReady(): boolean {
@@ -268,7 +278,7 @@ export class Contents implements QueueLogListener, DyingOwner {
   /** True if a dead letter waits for a commit, or if a message does that may expire into one. */
   get isDeathWaiting(): boolean {
     if (this.settings.deadLetterExchange === null) return false;
-    return this.dying.isCommitting || (this.hasEarly && this.eviction.hasDeadlines);
+    return this.dying.isCommitting || (this.hasEarly && this.eviction.mayHaveDeadlines);
   }
 
   /** Makes the messages of `hasEarly` ready. A large one must be on this node's disk, which has the log up to `position`. */
@@ -295,7 +305,7 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   /** Removes a message permanently. The message must have left its lane already. */
   finish(item: QueuedMessage): void {
-    if (item.deliveryCount >= WATCHED_COUNT) this.returner.loopDetector = null;
+    if (item.deliveryCount >= WATCHED_COUNT) this.returner.forgetLoop();
     if (item.isPersistent) {
       this.persistentCount--;
       this.persistentBytes -= item.bodyBytes;
@@ -312,7 +322,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     if (this.departures?.wants(item) === true) {
       if (item.message === null) {
         this.departures.leaving.add(item);
-        this.dying.revive(item);
+        this.readForCopy(item, null);
         return;
       }
       this.departures.keep(item, item.message);
@@ -355,7 +365,7 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   /** Replaces a returned message by a copy at the tail. Its content is read first if necessary. */
   moveToTail(item: QueuedMessage, annotations: Buffer | null): void {
-    if (item.message === null || this.dying.revivingCount > 0) this.dying.revive(item, annotations);
+    if (item.message === null || this.isCopying) this.readForCopy(item, annotations);
     else this.requeueAtTail(item, contentOf(item, annotations));
   }
 
@@ -374,7 +384,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.take(copy);
     if (copy.dueAtMs !== 0) {
       this.log.requeue(copy);
-      this.eviction.hasDeadlines = true; // the copy is set aside when it is first in its lane
+      this.eviction.onDueTime(); // the copy is set aside when it is first in its lane
     }
     this.awaiting.replace(item, copy);
     if (item.storeState !== StoreState.none) this.log.settle(item);
@@ -385,10 +395,49 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.queue.wake();
   }
 
-  onRevived(item: QueuedMessage, message: Message): void {
-    if (this.departures?.leaving.delete(item) === true) this.finishMoved(item);
-    else this.requeueAtTail(item, message);
-    this.queue.wake();
+  /** True while messages wait for their content, to be copied to the tail or for a backup. Their end wakes the queue. */
+  get isCopying(): boolean {
+    return this.revivals !== null && this.revivals.count > 0;
+  }
+
+  /** Takes a message that has no content in memory, or must not overtake such a message. */
+  private readForCopy(item: QueuedMessage, annotations: Buffer | null): void {
+    this.inTransit.add(item, annotations);
+    this.revivals ??= new Revivals(this);
+    this.revivals.add(item);
+  }
+
+  /** Called when the content of a message that was passed to `fetchContent` has been read. */
+  onContent(item: QueuedMessage): void {
+    if (this.revivals?.has(item) === true) this.makeCopies();
+    else this.dying.onContent();
+  }
+
+  private makeCopies(): void {
+    for (let item = this.revivals?.shift(); item; item = this.revivals?.shift()) {
+      this.inTransit.remove(item);
+      const message = this.inTransit.takeContent(item);
+      if (this.departures?.leaving.delete(item) === true) this.finishMoved(item);
+      else this.requeueAtTail(item, message);
+      this.queue.wake();
+    }
+  }
+
+  /** Forgets the dead letters and the messages that wait for their copy, without settling them. */
+  forgetInTransit(): void {
+    this.inTransit.clear();
+    this.dying.clear();
+    this.revivals = null;
+  }
+
+  onGroupsEnded(): void {
+    this.groups = null;
+  }
+
+  /** Begins to keep the messages that leave the queue, for a backup. @param from all positions below it have been read */
+  watchForBackup(budget: WatchBudget, from: number): Watch {
+    this.departures ??= new Departures();
+    return new Watch(this.departures, this, budget, from);
   }
 
   onDyingRoom(): void {
@@ -396,12 +445,41 @@ export class Contents implements QueueLogListener, DyingOwner {
   }
 
   fetchContent(item: QueuedMessage): void {
-    this.lanes.restsUntilMs = 0;
+    this.lanes.allowFirstRead();
     this.lanes.fetch(item);
     this.queue.wake();
   }
 
-  takeAllAside(): QueuedMessage[] {
+  /**
+   * Removes all ready and delayed messages, and returns their number. They leave the queue at once. Those that are only
+   * on disk are settled as a range, and the others over several turns, because there may be a million.
+   */
+  purge(): number {
+    this.returner.forgetLoop();
+    this.groups?.onPurge();
+    const inMemory = this.takeAllAside();
+    const onDisk = this.lanes.purge(this.log, inMemory);
+    const count = onDisk.count + inMemory.length;
+    this.meters.onDrop(this.queue, 'purged', count);
+    this.persistentCount -= onDisk.persistentCount;
+    this.persistentBytes -= onDisk.persistentBytes;
+    this.purged = inMemory.reverse().concat(this.purged ?? []);
+    this.settlePurged(this.purged);
+    return count;
+  }
+
+  /** True until all purged messages are settled. */
+  get isPurging(): boolean {
+    return this.purged !== null;
+  }
+
+  private settlePurged(items: QueuedMessage[]): void {
+    for (let left = PURGED_PER_TURN_MAX; left > 0 && items.length > 0; left--) this.finish(items.pop()!);
+    if (items.length === 0) this.purged = null;
+    this.queue.wake();
+  }
+
+  private takeAllAside(): QueuedMessage[] {
     this.delayed = null;
     return this.aside?.takeAll() ?? [];
   }
@@ -413,7 +491,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.eviction.expire();
     if (this.eviction.limits.isSet) this.eviction.enforceLimits();
     this.dying.nextTurn();
-    this.purged?.step();
+    if (this.purged !== null) this.settlePurged(this.purged);
     this.groups?.endTurn();
   }
 
@@ -433,7 +511,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     flow.evaluate(this.queue, nowMs, unwrittenBytes, memoryBytes, readyBytes, this.eviction.isHeldForDeaths);
     if (lanes.isOverWindow && !flow.isHeldForConsumers && lanes.relieve(log)) this.queue.wake();
     if (!isUsed && !isWanted) lanes.pageTails(log);
-    if (this.eviction.limits.isSet) lanes.restsUntilMs = 0;
+    if (this.eviction.limits.isSet) lanes.allowFirstRead();
     this.aside?.balance();
     lanes.pump(log, nowMs, isWanted || this.isDyingOff);
     this.isDyingOff = false;
@@ -460,7 +538,7 @@ export class Contents implements QueueLogListener, DyingOwner {
     this.awaiting.clear();
     this.uncommitted?.clear();
     this.flow.letGo(this.queue);
-    this.dying.clear();
+    this.forgetInTransit();
     this.lanes.clear();
     this.takeAllAside();
     this.groups = this.purged = null;
@@ -490,7 +568,7 @@ export class Contents implements QueueLogListener, DyingOwner {
 
   onRead(lane: number, items: QueuedMessage[], isEnd: boolean): void {
     this.queue.counters.diskReads += items.length;
-    this.lanes.onRead(lane, items, isEnd, this.dying);
+    this.lanes.onRead(lane, items, isEnd, this);
     this.queue.wake();
     if (this.returner.findDelayed(lane)) this.isDyingOff = true;
   }

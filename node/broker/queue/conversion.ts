@@ -22,7 +22,7 @@ const SLICE_BYTES_MAX = 1024 * 1024;
  * @param done called when all messages are on disk
  */
 export function carryTransient(contents: Contents, unsettled: Unsettled, carry: Carry, done: () => void): void {
-  const { log, aside, dying, nextPosition: end } = contents;
+  const { log, aside, inTransit, nextPosition: end } = contents;
   const lanes = contents.lanes.all();
   const held = [...unsettled.all()].flatMap(({ items }) => [...items.values()]);
   // Copied now, because a message that is being paged out loses its content.
@@ -30,13 +30,13 @@ export function carryTransient(contents: Contents, unsettled: Unsettled, carry: 
     ...lanes.flatMap((lane) => lane.list(0, Infinity)),
     ...held,
     ...(aside?.values() ?? []),
-    ...dying.values(),
+    ...inTransit.values(),
   ]
     .filter(({ message, isPersistent }) => message !== null && !isPersistent)
     .sort(byPosition)
     .map(copyOf);
   unsettled.clear();
-  dying.clear();
+  contents.forgetInTransit();
   const carryFrom = (from: number): void => {
     const paged = lanes.filter(({ lane }) => log.hasPaged?.(lane) !== false);
     const slice = new Map<number, QueuedMessage>(); // some messages are both in memory and on disk

@@ -102,7 +102,7 @@ export class CreditQuestions {
     if (consumer.credit === 0 || !scheduler.isActive(consumer)) return false;
     if (consumer.unsettledCount >= consumer.unsettledMax) return false; // as during a trial, see `Suspects`
     if (!this.dispatcher.isOpenFor(consumer.request.isAutoAck)) return false;
-    if (contents.eviction.expectsReady || returning.isBusy || contents.dying.revivingCount > 0) return true;
+    if (contents.eviction.expectsReady || returning.isBusy || contents.isCopying) return true;
     if (!contents.isCommitting) return false;
     waiting.commit ??= { end: contents.nextPosition, untilMs: nowMs + QUESTION_MS_MAX };
     const { end, untilMs } = waiting.commit;

@@ -7,7 +7,6 @@
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import type { Contents } from './contents.ts';
 
 /** The next position to read in each lane. 0 if it is absent. */
 export type Cursors = Readonly<Record<number, number>>;
@@ -55,22 +54,23 @@ export class Watch {
   /** The kept messages, in the order of their departure. */
   items: QueuedMessage[] = [];
   bytes = 0;
-  private readonly contents: Contents;
+  private readonly departures: Departures;
+  private readonly queue: { readonly nextPosition: number };
   private readonly budget: WatchBudget;
   private readonly from: number;
   private cursors: Cursors = {};
 
   /** @param from all positions below it have been read */
-  constructor(contents: Contents, budget: WatchBudget, from: number) {
-    this.contents = contents;
+  constructor(departures: Departures, queue: Watch['queue'], budget: WatchBudget, from: number) {
+    this.departures = departures;
+    this.queue = queue;
     this.budget = budget;
     this.from = from;
-    contents.departures ??= new Departures();
-    contents.departures.watches.add(this);
+    departures.watches.add(this);
   }
 
   cut(): void {
-    this.end ??= this.contents.nextPosition;
+    this.end ??= this.queue.nextPosition;
   }
 
   wants({ isPersistent, lane, position }: QueuedMessage): boolean {
@@ -99,7 +99,7 @@ export class Watch {
     this.state = 'closed';
     this.items = [];
     this.count(-this.bytes);
-    this.contents.departures?.watches.delete(this);
+    this.departures.watches.delete(this);
   }
 
   private count(bytes: number): void {

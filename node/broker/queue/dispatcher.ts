@@ -147,7 +147,7 @@ export class Dispatcher implements BudgetWaiter {
 
   /** Delivers as much as possible, and then removes expired messages (behaviour 129). */
   dispatchAndExpire(): void {
-    if (this.contents.lanes.restsUntilMs > 0) this.readNow();
+    if (this.contents.lanes.firstReadAtMs > 0) this.readNow();
     if (!this.dispatch()) return;
     this.contents.eviction.offered();
     this.contents.eviction.expire();
@@ -155,7 +155,7 @@ export class Dispatcher implements BudgetWaiter {
 
   /** Ends the delay before the first read of a recovered queue, see `FirstReads`. */
   private readNow(): void {
-    this.contents.lanes.restsUntilMs = 0;
+    this.contents.lanes.allowFirstRead();
     this.queue.wake();
   }
 

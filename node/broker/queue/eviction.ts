@@ -31,8 +31,8 @@ export class Eviction {
   private readonly lanes: ReadyLanes;
   private readonly queue: ContentsOwner;
   private readonly deadLetters: DeadLetters;
-  /** True once a message in a lane had a TTL or a due time. Also true after recovery. */
-  hasDeadlines: boolean;
+  /** True once a message in a lane had a TTL or a due time, and after recovery. It never becomes false again. */
+  private hasDeadlines: boolean;
   /** Messages from this position on were not offered to consumers yet, so they do not expire (behaviour 129). */
   private freshFrom: number;
   private ttlMs: number | null = null;
@@ -59,6 +59,16 @@ export class Eviction {
     this.hasDeadlines = true;
     if (messageTtlMs === null) return this.contents.timeMs + expirationMs;
     return this.contents.timeMs + (expirationMs < 0 ? messageTtlMs : Math.min(messageTtlMs, expirationMs));
+  }
+
+  /** False if no message can expire or be delayed in its lane. */
+  get mayHaveDeadlines(): boolean {
+    return this.hasDeadlines;
+  }
+
+  /** Called when a message with a due time enters a lane. */
+  onDueTime(): void {
+    this.hasDeadlines = true;
   }
 
   /** Call it when the queue is created, and whenever its policy may have changed. @param timeMs `MessageTime` */

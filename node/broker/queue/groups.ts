@@ -11,14 +11,16 @@
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import type { LogBarrier } from '../../../storage/messages/message-store.ts';
-import { Blocked, Group } from './blocked.ts';
-import type { Contents } from './contents.ts';
+import type { LogBarrier, QueueLog } from '../../../storage/messages/message-store.ts';
+import { Blocked, type BlockedOwner, Group } from './blocked.ts';
 import type { ContentsOwner } from './contents-owner.ts';
-import { isUncommitted } from './dying.ts';
 import { GroupKey, NO_KEY } from './group-key.ts';
+import type { InTransit } from './in-transit.ts';
+import type { LookAhead } from './look-ahead.ts';
 import type { WorkStatus } from './queue.ts';
 import { Regrouping } from './regrouping.ts';
+import type { SetAside } from './set-aside.ts';
+import { isUncommitted } from './uncommitted.ts';
 import type { Unsettled } from './unsettled.ts';
 import type { GroupSettings } from './work-settings.ts';
 
@@ -33,11 +35,24 @@ const MOVES_PER_TURN_MAX = 2048;
  */
 type Step = 'unblocking' | 'regrouping' | 'committing' | 'open';
 
+/** What the groups need from the contents of their queue. */
+export interface GroupsOwner extends BlockedOwner {
+  readonly settings: { readonly groups: GroupSettings | null };
+  readonly log: QueueLog;
+  readonly aside: SetAside | null;
+  readonly inTransit: InTransit;
+  readonly isCopying: boolean;
+  readonly eviction: { nextReady(): QueuedMessage | null };
+  readonly lookAhead: Pick<LookAhead, 'takes'> | null;
+  /** Called when the queue has no groups any more, and all blocked messages are back in their lanes. */
+  onGroupsEnded(): void;
+}
+
 export class Groups implements LogBarrier {
   readonly blocked: Blocked;
   /** The message that would be delivered if it were on disk. Only a queue without replicas has one. */
   uncommittedPosition = Number.POSITIVE_INFINITY;
-  private readonly contents: Contents;
+  private readonly contents: GroupsOwner;
   private readonly queue: ContentsOwner;
   private readonly seed: number;
   private key: GroupKey;
@@ -60,7 +75,7 @@ export class Groups implements LogBarrier {
   private movesLeft = MOVES_PER_TURN_MAX;
 
   /** @param isInUse the queue may have delivered messages without slots */
-  constructor(contents: Contents, queue: ContentsOwner, settings: GroupSettings, seed: number, isInUse: boolean) {
+  constructor(contents: GroupsOwner, queue: ContentsOwner, settings: GroupSettings, seed: number, isInUse: boolean) {
     this.contents = contents;
     this.queue = queue;
     this.seed = seed;
@@ -253,9 +268,9 @@ export class Groups implements LogBarrier {
     this.movesLeft = MOVES_PER_TURN_MAX;
     if (this.step === 'open') this.offerSlots();
     if (this.step === 'unblocking' && this.unblock()) {
-      if (this.contents.settings.groups === null) this.contents.groups = null;
+      if (this.contents.settings.groups === null) this.contents.onGroupsEnded();
       // Messages that are returning, or are about to be copied, cannot be listed. They wake the queue.
-      else if (!isReturning && this.contents.dying.revivingCount === 0) this.regroup(unsettled);
+      else if (!isReturning && !this.contents.isCopying) this.regroup(unsettled);
     }
     if (this.regrouping?.step() === true) {
       this.regrouping = null;
@@ -280,8 +295,8 @@ export class Groups implements LogBarrier {
   private regroup(unsettled: Unsettled): void {
     const { contents } = this;
     const held = [...unsettled.all()].flatMap(({ items }) => [...items.values()]);
-    const items = [...(contents.aside?.values() ?? []), ...held, ...contents.dying.values()];
-    const regrouping: Regrouping = new Regrouping(contents, this.queue, items, (item, content) => {
+    const items = [...(contents.aside?.values() ?? []), ...held, ...contents.inTransit.values()];
+    const regrouping: Regrouping = new Regrouping(contents.lanes, this.queue, items, (item, content) => {
       if (this.regrouping === regrouping) this.occupy(item, content); // the key may change again during a read
     });
     this.regrouping = regrouping;

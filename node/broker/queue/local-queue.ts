@@ -33,7 +33,6 @@ import { Dispatcher } from './dispatcher.ts';
 import { Lifetime, type LifetimeQueue } from './lifetime.ts';
 import type { LedQueue } from './live-queue.ts';
 import { LookAhead } from './look-ahead.ts';
-import { purge } from './purge.ts';
 import {
   type ConsumerSink,
   type ConsumerStatus,
@@ -131,7 +130,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Upkee
   }
 
   get unsettledCount(): number {
-    return this.unsettled.count + this.contents.dying.count;
+    return this.unsettled.count + this.contents.inTransit.count;
   }
 
   get consumerCount(): number {
@@ -480,7 +479,20 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Upkee
     if (this.mustWait && this.askAgain(sink, token, () => this.purge(sink, token))) return;
     if (this.returning.isBusy) this.returnSome(Number.POSITIVE_INFINITY);
     this.dispatcher.dispatchAndExpire();
-    purge(this, sink, token, (ask) => this.askAgain(sink, token, ask));
+    this.answerPurge(this.contents.purge(), sink, token);
+  }
+
+  /**
+   * Answers after the commit of the last settle, also if nothing was removed: an earlier purge may still be on its way,
+   * or another node may lead the queue. A deletion that overtakes the commit makes the purge just as final.
+   */
+  private answerPurge(count: number, sink: QueueReplySink, token: number): void {
+    if (this.contents.isPurging && this.askAgain(sink, token, () => this.answerPurge(count, sink, token))) return;
+    const onQueueReply: QueueReplySink['onQueueReply'] = (_queue, _token, reply) => {
+      const isFinal = reply.type === 'stored' || reply.type === 'gone';
+      sink.onQueueReply(this, token, isFinal ? { type: 'purged', count } : reply);
+    };
+    this.barrier({ onQueueReply }, token);
   }
 
   remove(conditions: RemoveConditions, sink: QueueReplySink, token: number): void {

@@ -43,9 +43,9 @@ export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number
   const work = workOf(queue, wallMs - messageTimeMs);
   return {
     ready: contents.waitingCount - (work?.delayed ?? 0),
-    unsettled: unsettled.count + contents.dying.count,
+    unsettled: unsettled.count + contents.inTransit.count,
     readyBytes: contents.waitingBytes - (work?.delayedBytes ?? 0),
-    unsettledBytes: unsettled.bytes + contents.dying.bytes,
+    unsettledBytes: unsettled.bytes + contents.inTransit.bytes,
     persistent: contents.persistentCount,
     persistentBytes: contents.persistentBytes,
     inMemory: totals.memoryCount + unsettled.memoryCount + (contents.aside?.memoryCount ?? 0),

@@ -42,8 +42,7 @@ function swapNormal(value: number): number {
 
 export class ReadyLanes {
   readonly totals: LaneTotals = { count: 0, bytes: 0, memoryCount: 0, memoryBytes: 0 };
-  /** Recovered messages are not read before this time, unless they are needed. See `FirstReads`. */
-  restsUntilMs = 0;
+  private noReadBeforeMs = 0;
   private readonly windowBytesMax: number;
   /** Highest priority first. */
   private lanes: readonly ReadyLane[] = [];
@@ -99,6 +98,19 @@ export class ReadyLanes {
 
   recover(recovered: RecoveredLane, last: number): void {
     this.laneOf(recovered.lane).recover(recovered, last);
+  }
+
+  /** Recovered messages are not read before this time. 0 once they are needed. See `FirstReads`. */
+  get firstReadAtMs(): number {
+    return this.noReadBeforeMs;
+  }
+
+  delayFirstRead(untilMs: number): void {
+    this.noReadBeforeMs = untilMs;
+  }
+
+  allowFirstRead(): void {
+    this.noReadBeforeMs = 0;
   }
 
   /** Records that a client holds a recovered message. */
@@ -160,8 +172,8 @@ export class ReadyLanes {
 
   /** Starts the reads that the lanes need. @param isWanted a client waits for messages */
   pump(log: QueueLog, nowMs: number, isWanted: boolean): void {
-    if (isWanted) this.restsUntilMs = 0;
-    if (nowMs < this.restsUntilMs) return;
+    if (isWanted) this.allowFirstRead();
+    if (nowMs < this.noReadBeforeMs) return;
     const headBytesMax = this.headBytesMax();
     const count = isWanted ? READ_COUNT_WANTED : READ_COUNT_IDLE;
     for (let i = 0; i < this.lanes.length; i++) this.lanes[i]!.pump(log, headBytesMax, count);

@@ -6,8 +6,8 @@
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import type { Contents } from './contents.ts';
 import type { ContentsOwner } from './contents-owner.ts';
+import type { ReadyLanes } from './ready-lanes.ts';
 
 /** Maximum number of positions in one read, and of messages in one step. */
 const SLICE_MAX = 2048;
@@ -15,15 +15,15 @@ const SLICE_MAX = 2048;
 export class Regrouping {
   /** The positions of the messages that were settled meanwhile. They need no slot. */
   readonly finished = new Set<number>();
-  private readonly contents: Contents;
+  private readonly lanes: ReadyLanes;
   private readonly queue: ContentsOwner;
   /** By lane and position. The last message is next. */
   private readonly items: QueuedMessage[];
   private readonly occupy: (item: QueuedMessage, content: Message) => void;
   private isReading = false;
 
-  constructor(contents: Contents, queue: ContentsOwner, items: QueuedMessage[], occupy: Regrouping['occupy']) {
-    this.contents = contents;
+  constructor(lanes: ReadyLanes, queue: ContentsOwner, items: QueuedMessage[], occupy: Regrouping['occupy']) {
+    this.lanes = lanes;
     this.queue = queue;
     this.items = items.sort((a, b) => a.lane - b.lane || a.position - b.position).reverse();
     this.occupy = occupy;
@@ -53,7 +53,7 @@ export class Regrouping {
     while (items[last]!.message !== null) last++; // only a message without content is certainly committed
     this.isReading = true;
     this.queue.browse({
-      lane: this.contents.lanes.all().find(({ lane }) => lane === first.lane)!,
+      lane: this.lanes.all().find(({ lane }) => lane === first.lane)!,
       range: { from: first.position, until: items[last]!.position + 1 },
       done: (slice) => {
         if (slice === null) return; // the queue has ended

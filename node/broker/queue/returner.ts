@@ -7,12 +7,15 @@
  */
 import { SeededRandom } from '../../../proto/base/seeded-random.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import type { Contents } from './contents.ts';
-import type { ContentsOwner } from './contents-owner.ts';
+import type { QueueLog } from '../../../storage/messages/message-store.ts';
+import type { QueueSettings } from './arguments.ts';
 import type { QueueContext } from './context.ts';
+import type { Delayed } from './delayed.ts';
 import { LoopDetector, WATCHED_COUNT } from './loop-detector.ts';
 import { FAILURE, type Modification, type RequeueLoop, type SubscribeRequest } from './queue.ts';
-import { attemptsOf, isRejectRetried, type ReturnCause, retryDelayMs } from './returns.ts';
+import type { ReadyLanes } from './ready-lanes.ts';
+import { attemptsOf, isRejectRetried, type ReturnCause, type ReturnRule, retryDelayMs } from './returns.ts';
+import type { SetAside } from './set-aside.ts';
 
 /** The latest due time that a log can store: the year 6429. */
 const DUE_MS_MAX = 2 ** 47;
@@ -21,22 +24,38 @@ const COUNT_MAX = 0xffff_ffff;
 /** Maximum number of ready messages that `findDelayed` passes. Delayed ones behind them count as ready until reached. */
 const PASSED_COUNT_MAX = 100_000;
 
+/** The contents of the queue. Its methods, and `lanes.requeue`, are the four places to which a returned message can go. */
+export interface ReturnerOwner {
+  readonly settings: QueueSettings;
+  readonly returns: ReturnRule;
+  readonly countsReturns: boolean;
+  readonly timeMs: number;
+  readonly nextPosition: number;
+  readonly log: QueueLog;
+  readonly lanes: ReadyLanes;
+  readonly aside: SetAside | null;
+  readonly delayed: Delayed | null;
+  die(item: QueuedMessage, reason: 'rejected' | 'delivery_limit', annotations?: Buffer | null): void;
+  delay(item: QueuedMessage): void;
+  moveToTail(item: QueuedMessage, annotations: Buffer | null): void;
+}
+
 export class Returner {
   /** Null unless a message was requeued often, and no such message has left the queue since. */
-  loopDetector: LoopDetector | null = null;
-  private readonly contents: Contents;
+  private loopDetector: LoopDetector | null = null;
+  private readonly contents: ReturnerOwner;
   private readonly context: QueueContext;
   private readonly random: SeededRandom;
-  /** True after `releaseAll`. The due times that are still on disk are older, and do not apply. */
-  ignoresStored = false;
+  /** True from `releaseAll` until `onStoredReleased`. The due times that are still on disk are older, and do not apply. */
+  private ignoresStored = false;
   /** True once a delayed message was copied to the tail. It is set aside only when it is first in its lane. */
   private hasDelayedCopies = false;
   private passedCount = 0;
 
-  constructor(contents: Contents, queue: ContentsOwner, context: QueueContext) {
+  constructor(contents: ReturnerOwner, queueId: number, context: QueueContext) {
     this.contents = contents;
     this.context = context;
-    this.random = new SeededRandom(queue.id + contents.nextPosition);
+    this.random = new SeededRandom(queueId + contents.nextPosition);
   }
 
   /** @param by the subscription of the message's holder, if it has one */
@@ -135,6 +154,16 @@ export class Returner {
   releaseAll(): void {
     this.ignoresStored = true;
     this.contents.delayed?.releaseAll(this.context.messageTime.nowMs());
+  }
+
+  /** Called after `releaseAll` by a caller that has also removed the due times on disk. Later ones then apply again. */
+  onStoredReleased(): void {
+    this.ignoresStored = false;
+  }
+
+  /** Called when a message that was requeued often has left the queue, which therefore makes progress. */
+  forgetLoop(): void {
+    this.loopDetector = null;
   }
 
   /** Returns the loop of requeues in this queue. Null if there is none, or if delays or a delivery limit tame it. */

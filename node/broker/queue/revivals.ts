@@ -1,6 +1,8 @@
 /**
  * Messages that need their content before they can be copied, for example to the tail of their queue. They leave in the
  * order in which they came, also if only some must be read from disk. Only the first ones have their content in memory.
+ *
+ * The limits are separate from those of the dead letters, so that a target which does not confirm stops no requeue.
  */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { type QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
@@ -17,6 +19,8 @@ export class Revivals {
   private readonly source: ContentSource;
   private readonly begun = new RingQueue<QueuedMessage>();
   private readonly waiting = new RingQueue<QueuedMessage>();
+  /** The positions of the messages in both rings. */
+  private readonly positions = new Set<number>();
   private begunBytes = 0;
 
   constructor(source: ContentSource) {
@@ -27,12 +31,17 @@ export class Revivals {
     return this.begun.length + this.waiting.length;
   }
 
+  has({ position }: QueuedMessage): boolean {
+    return this.positions.has(position);
+  }
+
   private get hasRoom(): boolean {
     return this.begun.length < BEGUN_COUNT_MAX && this.begunBytes < BEGUN_BYTES_MAX;
   }
 
   add(item: QueuedMessage): void {
     if (!this.hasRoom && item.storeState === StoreState.stored) item.message = null;
+    this.positions.add(item.position);
     this.waiting.push(item);
     this.beginWaiting();
   }
@@ -42,6 +51,7 @@ export class Revivals {
     const item = this.begun.peek();
     if (item === null || item.message === null) return null;
     this.begun.shift();
+    this.positions.delete(item.position);
     this.begunBytes -= item.bodyBytes;
     this.beginWaiting();
     return item;

@@ -1,6 +1,6 @@
 /** Messages of a replicated queue that become ready when they are committed, in order of position. */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
-import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import { type QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 
 export class Uncommitted {
   private readonly items = new RingQueue<QueuedMessage>();
@@ -42,4 +42,9 @@ export class Uncommitted {
     this.bytes = 0;
     this.memoryBytes = 0;
   }
+}
+
+/** Returns whether the log has a message, but has not committed it. */
+export function isUncommitted({ storeState }: QueuedMessage): boolean {
+  return storeState === StoreState.pending || storeState === StoreState.writing;
 }

@@ -63,8 +63,8 @@ export class Upkeep {
     const expiresAtMs = contents.eviction.firstDeadlineMs();
     if (expiresAtMs !== 0) atMs = Math.min(atMs, nowMs + Math.max(1, expiresAtMs - timeMs));
     if (contents.delayed !== null) atMs = Math.min(atMs, nowMs + Math.max(1, contents.delayed.deadlineMs - timeMs));
-    const { restsUntilMs } = contents.lanes;
-    if (restsUntilMs > nowMs) atMs = Math.min(atMs, restsUntilMs);
+    const { firstReadAtMs } = contents.lanes;
+    if (firstReadAtMs > nowMs) atMs = Math.min(atMs, firstReadAtMs);
     if (contents.flow.isFull) atMs = Math.min(atMs, nowMs + FULL_CHECK_MS);
     // An early deadline is harmless, so it is only moved if it would be late.
     if (atMs >= this.wantedMs && this.wantedMs > nowMs) return;

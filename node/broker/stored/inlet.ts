@@ -10,13 +10,22 @@ import type { StoreOptions } from '../../plugin-api/exchange.ts';
 import { Refusal } from '../base/refusal.ts';
 import { QueueDestination } from '../exchange/binding.ts';
 import type { Exchange } from '../exchange/exchange.ts';
+import type { QueueOwner } from '../queue/context.ts';
 import { PublishOutcome, type PublishSink } from '../queue/queue.ts';
 import { UnusableQueue } from '../queue/unusable-queue.ts';
-import type { ExchangeQueues } from './exchange-queues.ts';
+import type { SessionContext } from '../sessions/session-context.ts';
 import { definitionOf } from './internal-queues.ts';
 
 /** After a failed declaration, publishes are refused for this long. It exceeds the longest pause between their retries. */
 const UNAVAILABLE_MS = 1000;
+
+/** Implemented by `ExchangeQueues`. */
+interface InletOwner {
+  readonly context: SessionContext;
+  readonly owner: QueueOwner;
+  declare(exchange: Exchange, name: string): Promise<void>;
+  wrap(exchange: Exchange, message: Message, options: StoreOptions): Message;
+}
 
 export class Inlet extends UnusableQueue {
   readonly destination = new QueueDestination(this);
@@ -27,7 +36,7 @@ export class Inlet extends UnusableQueue {
   droppedAtMs = Number.NEGATIVE_INFINITY;
   /** Why the last declaration has failed. */
   refusal: string | null = null;
-  private readonly queues: ExchangeQueues;
+  private readonly queues: InletOwner;
   readonly exchange: Exchange;
   private readonly name: string;
   private readonly relays = new WeakMap<PublishSink, PublishSink>();
@@ -36,7 +45,7 @@ export class Inlet extends UnusableQueue {
   private unavailableUntilMs = Number.NEGATIVE_INFINITY;
 
   /** @param name that of the internal queue @param id negative, so that no queue has it */
-  constructor(queues: ExchangeQueues, exchange: Exchange, name: string, id: number) {
+  constructor(queues: InletOwner, exchange: Exchange, name: string, id: number) {
     super({ ...definitionOf(exchange.definition.vhost, name, [], ''), id }, 'it only takes messages', queues.owner);
     this.queues = queues;
     this.exchange = exchange;

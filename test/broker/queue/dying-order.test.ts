@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { DeadLetters } from '../../../node/broker/queue/context.ts';
 import { Dying, type DyingOwner } from '../../../node/broker/queue/dying.ts';
+import { InTransit } from '../../../node/broker/queue/in-transit.ts';
 import type { Queue } from '../../../node/broker/queue/queue.ts';
 import { QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 import { message } from '../support/messages.ts';
@@ -11,7 +12,7 @@ for (const lacking of ['witness', 'bound'] as const) {
   test(`a dead letter that has waited for a ${lacking} precedes one that dies as soon as the witnesses are back`, () => {
     let isIncluded = lacking !== 'bound';
     const lookAhead = { isWitnessed: lacking !== 'witness', isLone: false, includes: () => isIncluded };
-    const owner = { lookAhead, settings: { behaviour: {} }, onDyingRoom() {} };
+    const owner = { lookAhead, inTransit: new InTransit(), settings: { behaviour: {} }, onDyingRoom() {} };
     const published: string[] = [];
     const deadLetters = {
       flowOf: () => null,
