@@ -1,6 +1,6 @@
 /**
  * Messages of a queue without followers that have their positions and may be delivered, but are not in the log yet.
- * Persistent ones wait here for the end of the running commit, transient ones for a short time (decision 0040).
+ * Persistent ones wait here for the end of the running database commit, transient ones for a short time.
  *
  *   end of the log | skipped positions | publishes ...
  *
@@ -11,13 +11,13 @@ import { MESSAGE_OVERHEAD_BYTES } from '../../proto/entry/message.ts';
 import { type QueuedMessage, StoreState } from '../../proto/entry/queued-message.ts';
 
 /** Keeps publisher and sequence, because the next queue that gets the same `Message` overwrites them there. */
-export interface WaitingPublish {
+export interface UnwrittenPublish {
   readonly item: QueuedMessage;
   readonly publisherId: number;
   readonly sequence: number;
 }
 
-export function hasPublisher(publishes: RingQueue<WaitingPublish>, publisherId: number): boolean {
+export function hasPublisher(publishes: RingQueue<UnwrittenPublish>, publisherId: number): boolean {
   for (let i = 0; i < publishes.length; i++) if (publishes.at(i).publisherId === publisherId) return true;
   return false;
 }
@@ -25,13 +25,13 @@ export function hasPublisher(publishes: RingQueue<WaitingPublish>, publisherId: 
 /** Receives all positions, in order. */
 export interface DeferredTarget {
   /** Appends a message. It may be settled already. */
-  appendDeferred(publish: WaitingPublish): void;
+  appendDeferred(publish: UnwrittenPublish): void;
   /** Fills the positions of messages that the log does not need. */
   skipPositions(count: number): void;
 }
 
 export class DeferredPublishes {
-  readonly publishes = new RingQueue<WaitingPublish>();
+  readonly publishes = new RingQueue<UnwrittenPublish>();
   private skippedCount = 0;
   /** Size of the messages that are still referenced. */
   bytes = 0;
@@ -46,7 +46,7 @@ export class DeferredPublishes {
   }
 
   /** @param publish of the same kind as the others, persistent or transient */
-  add(publish: WaitingPublish): void {
+  add(publish: UnwrittenPublish): void {
     publish.item.storeState = StoreState.pending;
     this.publishes.push(publish);
     this.bytes += MESSAGE_OVERHEAD_BYTES + publish.item.bodyBytes;
@@ -79,7 +79,7 @@ export class DeferredPublishes {
     }
   }
 
-  private shift(): WaitingPublish {
+  private shift(): UnwrittenPublish {
     const publish = this.publishes.shift()!;
     this.bytes -= MESSAGE_OVERHEAD_BYTES + publish.item.bodyBytes;
     return publish;

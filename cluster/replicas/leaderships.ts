@@ -9,8 +9,8 @@
  */
 import type { QueuedMessage } from '../../proto/entry/queued-message.ts';
 import type { ReplicaLog } from '../../storage/replicas/replica-store.ts';
+import type { DeliveryBound } from '../replication/delivery-bound.ts';
 import type { LeaderLog } from '../replication/leader-log.ts';
-import type { Permit } from '../replication/permit.ts';
 
 /**
  * Listener for the commits of one queue. Called in the turn of the commit, but never from inside a call to
@@ -23,16 +23,16 @@ export interface CommitListener {
    */
   onCommitted(watermark: number): void;
   /** True if the queue has settles that can wait for a later batch. */
-  readonly hasHeldSettles?: boolean;
+  readonly hasSettlesToSend?: boolean;
   /** Appends these settles, because a batch is about to be sent. */
-  releaseSettles?(): void;
+  appendUnsent?(): void;
   /** True while the queue has confirmed transient messages that are not in the log. `advance` is called meanwhile. */
-  readonly isKeeping?: boolean;
-  /** `advance` is also called while this waits. */
-  readonly permit?: Pick<Permit, 'isIdle' | 'beginHandOver'>;
-  advance?(nowMs: number): void;
+  readonly hasDeferredTransient?: boolean;
   /** Appends these messages, because the queue may be about to get followers. */
-  writeKept?(): void;
+  appendDeferredTransient?(): void;
+  /** `advance` is also called while this is not idle. */
+  readonly deliveryBound?: Pick<DeliveryBound, 'isIdle' | 'beginHandOver'>;
+  advance?(nowMs: number): void;
   /** The leadership is about to end. This is the last call in which the log accepts operations. */
   onEnding?(): void;
 }

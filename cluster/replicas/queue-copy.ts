@@ -30,7 +30,7 @@ const DEAD_LETTERS_MS_MAX = 2000;
 /** What a replica needs from its node. */
 export interface CopyHost extends LeaderNode {
   readonly incarnation: number;
-  readonly scheduler: Pick<SendScheduler, 'wake' | 'delay' | 'hold'>;
+  readonly scheduler: Pick<SendScheduler, 'wake' | 'delay' | 'piggyback'>;
   readonly listener: LeadershipListener;
   readonly disputes: Disputes;
   readonly damaged: DamagedCopies;
@@ -68,7 +68,7 @@ export class QueueCopy implements LeaderOutput {
   private commits: CommitListener | null = null;
   /** `running` also covers the wake-ups that the flush itself causes. */
   private flushState: 'idle' | 'requested' | 'running' = 'idle';
-  private holdBeganMs = Infinity;
+  private piggybackBeganMs = Infinity;
   private hasFrequentBatches = false;
   /** True during a hand-over. The log continues without the broker until another node leads. */
   isHandingOver = false;
@@ -102,8 +102,8 @@ export class QueueCopy implements LeaderOutput {
   }
 
   /** Since when settles or the watermark wait for the next write. Infinity if they do not. */
-  get heldSinceMs(): number {
-    return this.holdBeganMs;
+  get piggybackSinceMs(): number {
+    return this.piggybackBeganMs;
   }
 
   /** See `BUSY_MS`. */
@@ -115,7 +115,12 @@ export class QueueCopy implements LeaderOutput {
   get isIdle(): boolean {
     const { leader, commits } = this;
     if (leader === null) return true;
-    return leader.isIdle && !this.isBeingSurveyed && commits?.isKeeping !== true && commits?.permit?.isIdle !== false;
+    return (
+      leader.isIdle &&
+      !this.isBeingSurveyed &&
+      commits?.hasDeferredTransient !== true &&
+      commits?.deliveryBound?.isIdle !== false
+    );
   }
 
   /**
@@ -133,7 +138,7 @@ export class QueueCopy implements LeaderOutput {
     const isLeader = queue.leader === this.host.nodeId;
     const { replicas, inSync, marked } = queue.replication;
     this.replica.areAllInSync = inSync.length === replicas.length && marked.length === 0;
-    this.commits?.writeKept?.();
+    this.commits?.appendDeferredTransient?.();
     if (isLeader && this.leader?.epoch === queue.epoch) this.leader.onRole(this.host.roleOf(this));
     else if (isLeader) this.lead();
     else if (this.follower?.epoch !== queue.epoch) this.follow();
@@ -220,11 +225,11 @@ export class QueueCopy implements LeaderOutput {
     if (nowMs - this.advancedAtMs >= advanceAfterMs) this.advance(nowMs);
     this.tellWhenCommitted(leader);
     let when = whenToSend(leader, sent, this.queue.type, this.commits);
-    if (when !== 'with-next-write' && this.commits?.hasHeldSettles === true) {
-      this.commits.releaseSettles?.();
+    if (when !== 'with-next-write' && this.commits?.hasSettlesToSend === true) {
+      this.commits.appendUnsent?.();
       when = whenToSend(leader, sent, this.queue.type, this.commits);
     }
-    if (when === 'with-next-write') host.scheduler.hold(this, nowMs);
+    if (when === 'with-next-write') host.scheduler.piggyback(this, nowMs);
     if (when === 'soon') host.scheduler.delay(this);
     if (when !== 'now') return false;
     this.send(leader, nowMs);
@@ -239,18 +244,18 @@ export class QueueCopy implements LeaderOutput {
       this.publishedAtMs = nowMs;
     }
     leader.onBatchSent();
-    this.holdBeganMs = Infinity;
+    this.piggybackBeganMs = Infinity;
     this.sent = this.replica.last;
   }
 
   /** Records that settles or the watermark wait for the next write. A wait that has begun earlier continues. */
-  beginHold(nowMs: number): void {
-    this.holdBeganMs = Math.min(this.holdBeganMs, nowMs);
+  beginPiggyback(nowMs: number): void {
+    this.piggybackBeganMs = Math.min(this.piggybackBeganMs, nowMs);
   }
 
   /** Ends that wait. The next `flush` sends them. */
-  endHold(): void {
-    this.holdBeganMs = Infinity;
+  endPiggyback(): void {
+    this.piggybackBeganMs = Infinity;
     this.leader?.endDelay();
   }
 
@@ -297,7 +302,7 @@ export class QueueCopy implements LeaderOutput {
 
   /** Waits for work that the next leader would repeat. Returns true if the broker's queue has ended. */
   private endWhenQuiet(): boolean {
-    if (this.commits?.permit?.beginHandOver() === false && this.host.nowMs() < this.endsAtMs) return false;
+    if (this.commits?.deliveryBound?.beginHandOver() === false && this.host.nowMs() < this.endsAtMs) return false;
     this.endLeadership();
     return true;
   }
@@ -336,15 +341,15 @@ export class QueueCopy implements LeaderOutput {
   /**
    * Returns the member that takes over, or null if none is ready. If several are ready, the queue's id selects one,
    * which spreads the queues over the members.
-   * @param wished the preferred member, which is waited for
+   * @param preferred the preferred member, which is waited for
    * @param isLate if true, a member that lacks the last operations is accepted
    */
-  successor(wished: string | null, isLate: boolean): string | null {
+  successor(preferred: string | null, isLate: boolean): string | null {
     if (!this.endWhenQuiet()) return null;
     const { leader, queue, host, replica } = this;
     leader?.flush(true); // tells the next leader the current watermark
     const members = this.members();
-    const asked = wished !== null && members.includes(wished) ? [wished] : members;
+    const asked = preferred !== null && members.includes(preferred) ? [preferred] : members;
     // A commit would wait for the disk of this node, although the next leader needs only the operations.
     const isSick = host.health.severityOf(host.nodeId) !== Severity.none;
     const complete = asked.filter((id) => (isSick ? leader?.reachOf(id) === replica.last : leader?.canHandOverTo(id)));

@@ -1,14 +1,21 @@
 /**
  * The log of a replicated queue, as the broker's queue uses it: a QueueLog on top of the leader's log.
  *
- *   append    -> an operation. `onStored` reaches its position when every required replica has stored it
- *                Without followers, it is deferred while a commit is running (see deferred-publishes)
- *   keep      -> without followers, a transient message is deferred for a short time, and needs no commit
- *   settle    -> collected, and sent with the next publish or when `whenToSend` releases it, because every operation
- *                costs each replica a sync
- *   requeue   -> the same
- *   a bound   -> the same, see `Permit`
- *   read      -> the live messages of one lane, with complete bodies
+ *   append           -> an operation. `onStored` reaches its position when every required replica has stored it
+ *   deferTransient   -> instead of `append`, for a transient message of a queue without followers
+ *   settle, requeue  -> collected, because every operation costs each replica a sync. They piggyback on the next
+ *                       publish, or are appended when `whenToSend` says so
+ *   a bound          -> appended at the end of the turn, see `DeliveryBound`
+ *   read             -> the live messages of one lane, with complete bodies
+ *
+ * What the queue has passed to this class, but is not in the leader's log yet, is in one of three states:
+ *
+ *   deferred   a message of a queue without followers, which may be settled before it has to be written
+ *   sliced     a large message that is appended part by part, or a message behind it
+ *   unsent     a settle, a requeue or a bound
+ *
+ * Deferred and sliced messages are **unwritten**. They have their positions already, so no other operation may be
+ * appended before them. A queue never has both kinds at the same time.
  *
  * Other operations also take positions in the leader's log, so the positions of messages have gaps. The log contains
  * all messages, including transient ones. A message may be delivered when `onStored` has reached its position, or
@@ -32,10 +39,10 @@ import type {
   RecoveredQueue,
 } from '../../storage/messages/message-store.ts';
 import { delayedPart } from '../../storage/messages/return-table.ts';
+import { DeliveryBound } from '../replication/delivery-bound.ts';
 import type { LeaderLog } from '../replication/leader-log.ts';
-import { Permit } from '../replication/permit.ts';
-import { KEPT_MS } from '../replication/when-to-send.ts';
-import { DeferredPublishes, type DeferredTarget, hasPublisher, type WaitingPublish } from './deferred-publishes.ts';
+import { TRANSIENT_DEFERRAL_MS } from '../replication/when-to-send.ts';
+import { DeferredPublishes, type DeferredTarget, hasPublisher, type UnwrittenPublish } from './deferred-publishes.ts';
 import { LaneReading } from './lane-reading.ts';
 import type { CommitListener } from './leaderships.ts';
 import { LogBarriers } from './log-barriers.ts';
@@ -56,9 +63,9 @@ const READ_BYTES_BESIDE_BODY = 128;
 const READ_BYTES_PER_MESSAGE = 4096;
 
 /** Maximum size of the uncommitted parts of large bodies. Processing this much takes tens of milliseconds. */
-const SLICED_BYTES_MAX = 4 * 1024 * 1024;
+const UNCOMMITTED_PART_BYTES_MAX = 4 * 1024 * 1024;
 
-/** Maximum length of the list of settled ranges that are held. A longer list is sent immediately. */
+/** Maximum length of the list of settled ranges that are not in the log. A longer list is sent immediately. */
 const SETTLING_MAX = 2 * OPERATION_PAIRS_MAX;
 
 /**
@@ -78,7 +85,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   readonly turnStage = TurnStage.queues;
   isDirty = false;
   readonly recovered: RecoveredQueue;
-  readonly permit: Permit;
+  readonly deliveryBound: DeliveryBound;
   /** Size of the messages that are not committed yet. */
   uncommittedBytes = 0;
   private readonly leader: LeaderLog;
@@ -86,6 +93,10 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   private readonly addresses: AddressCache;
   private readonly mayRequeue: () => boolean;
   private listener: QueueLogListener | null = null;
+  /**
+   * Every appended message until its commit, also if it was delivered, confirmed or settled meanwhile. The commit sets its
+   * `storeState`. The queue has two lists of its own, which messages leave earlier: `ReadyAfterCommit` and `PendingConfirms`.
+   */
   private readonly uncommitted = new RingQueue<QueuedMessage>();
   /** Settled ranges that are not in the log yet, as pairs of first and last position. */
   private settling: number[] = [];
@@ -101,26 +112,26 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   private purgedAt = -1;
   private readonly barriers = new LogBarriers();
   /** True if a client waits for a barrier that has no position yet. */
-  private isBarrierAwaited = false;
+  private isBarrierUrgent = false;
   /**
    * Large messages that are not completely in the log, and all messages that follow them. Their positions are already
    * assigned.
    */
-  private readonly waiting = new RingQueue<WaitingPublish>();
+  private readonly sliced = new RingQueue<UnwrittenPublish>();
   /** Number of positions that these messages still need. */
-  private reserved = 0;
+  private slicedPositionCount = 0;
   /** The remaining parts of the first of them. */
   private parts: PartEntries | null = null;
   /** Size of the parts that are not committed, and the position of the last one. */
-  private slicedBytes = 0;
-  private sliceEnd = -1;
-  /** Empty if `waiting` is not. Their positions are already assigned. */
+  private uncommittedPartBytes = 0;
+  private lastPartAt = -1;
+  /** Empty if `sliced` is not. Their positions are already assigned. */
   private readonly deferred = new DeferredPublishes();
   /** True if a publisher may be waiting for a deferred message. */
-  private isDeferredAwaited = false;
-  /** The transient messages below this position were deferred before `keptAtMs`. */
-  private keptEnd = 0;
-  private keptAtMs = Number.NEGATIVE_INFINITY;
+  private isDeferredUrgent = false;
+  /** The transient messages below this position were deferred before `agedAtMs`. */
+  private agedTransientEnd = 0;
+  private agedAtMs = Number.NEGATIVE_INFINITY;
   /** Messages that clients held when this leader began. They stay with their holders and do not count as ready. */
   private claimed = new PositionSet();
   /** See `writeAlone`. */
@@ -134,7 +145,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     this.turn = turn;
     this.addresses = addresses;
     this.mayRequeue = mayRequeue;
-    this.permit = new Permit(leader, () => turn.markDirty(this));
+    this.deliveryBound = new DeliveryBound(leader, () => turn.markDirty(this));
     settleOrphans(leader);
     const lanes = leader.replica.log.lanes().filter(({ lane, count }) => lane !== PART_LANE && count > 0);
     const delayed = delayedPart(leader.replica.log.counts(leader.nextPosition));
@@ -143,7 +154,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
       lastEpoch: leader.epoch,
       lanes: lanes.map((sums) => ({
         ...sums,
-        handedOutBelow: Math.min(this.permit.inherited.below(sums.lane), leader.nextPosition),
+        handedOutBelow: Math.min(this.deliveryBound.inherited.below(sums.lane), leader.nextPosition),
         ...delayed,
       })),
     };
@@ -156,7 +167,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   }
 
   get next(): number {
-    return this.leader.nextPosition + this.reserved + this.deferred.length;
+    return this.leader.nextPosition + this.slicedPositionCount + this.deferred.length;
   }
 
   placeOf(bodyBytes: number): number {
@@ -177,15 +188,15 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
 
   /**
    * Returns whether a message may be delivered before it is committed. It may not if it is large or follows a large
-   * message that is still waiting.
+   * message that is still being sliced.
    */
   mayHandOut(bodyBytes: number, isPersistent = true): boolean {
     // No commit makes a transient message safer if there are no followers.
-    const isSafe = this.isFlowing || this.permit.isLone || (!isPersistent && this.leader.isAlone);
-    return isSafe && this.waiting.length === 0 && !hasParts(bodyBytes);
+    const isSafe = this.isFlowing || this.deliveryBound.isLone || (!isPersistent && this.leader.isAlone);
+    return isSafe && this.sliced.length === 0 && !hasParts(bodyBytes);
   }
 
-  keep(item: QueuedMessage): boolean {
+  deferTransient(item: QueuedMessage): boolean {
     const { deferred } = this;
     const isFree = deferred.length === 0 || (deferred.isTransient && deferred.bytes <= DEFERRING_BYTES_MAX);
     if (!isFree || !this.leader.isAlone) return false;
@@ -195,12 +206,12 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     return true;
   }
 
-  get isKeeping(): boolean {
+  get hasDeferredTransient(): boolean {
     return this.deferred.isTransient;
   }
 
-  writeKept(): void {
-    if (!this.isKeeping) return;
+  appendDeferredTransient(): void {
+    if (!this.hasDeferredTransient) return;
     this.endDeferring();
     this.appendSettles();
     this.turn.markDirty(this);
@@ -208,16 +219,16 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
 
   /** Appends the transient messages that no consumer has taken in time. */
   advance(nowMs: number): void {
-    this.permit.advance(nowMs);
-    if (this.permit.isOverridden) this.writeAlone(nowMs);
+    this.deliveryBound.advance(nowMs);
+    if (this.deliveryBound.isLoneRequested) this.writeAlone(nowMs);
     else this.aloneSinceMs = this.settlesDueAtMs = nowMs;
-    if (!this.isKeeping || nowMs < this.keptAtMs + KEPT_MS) return;
+    if (!this.hasDeferredTransient || nowMs < this.agedAtMs + TRANSIENT_DEFERRAL_MS) return;
     const { settledAt } = this;
     const hasSettles = this.settling.length > 0;
-    this.deferred.moveTo(this, this.keptEnd);
-    if (hasSettles && this.settledAt === settledAt) this.writeKept(); // no skipped position has carried them
-    this.keptEnd = this.next;
-    this.keptAtMs = nowMs;
+    this.deferred.moveTo(this, this.agedTransientEnd);
+    if (hasSettles && this.settledAt === settledAt) this.appendDeferredTransient(); // no skipped position has carried them
+    this.agedTransientEnd = this.next;
+    this.agedAtMs = nowMs;
     this.turn.markDirty(this);
   }
 
@@ -227,8 +238,8 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
    */
   private writeAlone(nowMs: number): void {
     if (this.isEnded) return;
-    if (this.waiting.length > 0) {
-      if (this.leader.replica.stored >= this.sliceEnd) this.slicedBytes = 0;
+    if (this.sliced.length > 0) {
+      if (this.leader.replica.stored >= this.lastPartAt) this.uncommittedPartBytes = 0;
       this.turn.markDirty(this);
     } else if (nowMs >= this.settlesDueAtMs && this.deferred.length === 0 && this.settling.length > 0) {
       this.settlesDueAtMs = nowMs + (nowMs - this.aloneSinceMs) * LONE_SETTLES_SHARE;
@@ -238,12 +249,12 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   }
 
   append(item: QueuedMessage): void {
-    if (this.isKeeping) this.endDeferring();
+    if (this.hasDeferredTransient) this.endDeferring();
     item.message!.retain(); // the log needs the body after the delivery
     item.storeState = StoreState.writing;
     this.awaitCommit(item);
     const { publisherId, sequence } = item.message!;
-    const isNext = this.waiting.length === 0 && !hasParts(item.bodyBytes);
+    const isNext = this.sliced.length === 0 && !hasParts(item.bodyBytes);
     if (isNext && item.isPersistent && this.leader.isWritingAlone && this.uncommittedBytes <= DEFERRING_BYTES_MAX) {
       this.deferred.add({ item, publisherId, sequence });
       return;
@@ -253,9 +264,9 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
       this.write(item, publisherId, sequence);
       return;
     }
-    this.waiting.push({ item, publisherId, sequence });
-    this.reserved += 1 + partEntryCount(item.bodyBytes);
-    this.writeWaiting();
+    this.sliced.push({ item, publisherId, sequence });
+    this.slicedPositionCount += 1 + partEntryCount(item.bodyBytes);
+    this.appendSlices();
   }
 
   private awaitCommit(item: QueuedMessage): void {
@@ -265,7 +276,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
 
   /** Commits without delay, because a publisher may be waiting. */
   hurry(): void {
-    if (this.deferred.length > 0 && !this.isKeeping) this.isDeferredAwaited = true;
+    if (this.deferred.length > 0 && !this.hasDeferredTransient) this.isDeferredUrgent = true;
     this.leader.hurry();
   }
 
@@ -273,11 +284,11 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   private endDeferring(): void {
     if (this.deferred.length === 0) return;
     this.deferred.moveTo(this);
-    if (this.isDeferredAwaited || !this.barriers.isEmpty) this.leader.hurry();
-    this.isDeferredAwaited = false;
+    if (this.isDeferredUrgent || !this.barriers.isEmpty) this.leader.hurry();
+    this.isDeferredUrgent = false;
   }
 
-  appendDeferred({ item, publisherId, sequence }: WaitingPublish): void {
+  appendDeferred({ item, publisherId, sequence }: UnwrittenPublish): void {
     if (!item.isPersistent) this.awaitCommit(item);
     this.write(item, publisherId, sequence);
     if (item.storeState === StoreState.settled) this.addSettling(item);
@@ -287,7 +298,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   /** While transient messages are deferred, a skipped position is the only place for the settles of earlier ones. */
   skipPositions(count: number): void {
     const { length } = this.settling;
-    if (this.isKeeping && length > 0 && length <= SETTLING_MAX) this.appendSettles();
+    if (this.hasDeferredTransient && length > 0 && length <= SETTLING_MAX) this.appendSettles();
     else this.leader.settle(false, []);
     this.leader.skip(count - 1);
   }
@@ -298,7 +309,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
 
   /** Returns whether a message of this publisher has a position, but is not in the log yet. */
   hasUnwritten(publisherId: number): boolean {
-    return hasPublisher(this.waiting, publisherId) || hasPublisher(this.deferred.publishes, publisherId);
+    return hasPublisher(this.sliced, publisherId) || hasPublisher(this.deferred.publishes, publisherId);
   }
 
   private write(item: QueuedMessage, publisherId: number, sequence: number): void {
@@ -313,23 +324,23 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
    * Appends large messages part by part, as fast as they are committed, so that other queues are served in
    * between.
    */
-  private writeWaiting(): void {
-    const { waiting, leader } = this;
-    while (this.slicedBytes < SLICED_BYTES_MAX) {
-      const next = waiting.peek();
+  private appendSlices(): void {
+    const { sliced, leader } = this;
+    while (this.uncommittedPartBytes < UNCOMMITTED_PART_BYTES_MAX) {
+      const next = sliced.peek();
       if (next === null) return;
       const { item, publisherId, sequence } = next;
       leader.hurry();
       if (this.parts === null && hasParts(item.bodyBytes)) this.parts = new PartEntries(item.message!);
       const part = this.parts?.next(leader, item.epoch, leader.nextPosition, item.isPersistent) ?? null;
-      this.reserved--;
+      this.slicedPositionCount--;
       if (part === null) {
         this.parts = null;
-        waiting.shift();
+        sliced.shift();
         this.write(item, publisherId, sequence);
       } else {
-        this.sliceEnd = leader.publish(item.isPersistent, 0, 0, part);
-        this.slicedBytes += part.length;
+        this.lastPartAt = leader.publish(item.isPersistent, 0, 0, part);
+        this.uncommittedPartBytes += part.length;
       }
     }
   }
@@ -401,44 +412,44 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     findMessages(this.leader, this.addresses, positions, () => this.isEnded, onLive, done);
   }
 
-  barrier(barrier: LogBarrier, token: number, isPatient = false): void {
-    if (!isPatient) this.leader.hurry();
-    this.isBarrierAwaited ||= !isPatient;
+  barrier(barrier: LogBarrier, token: number, allowsDelay = false): void {
+    if (!allowsDelay) this.leader.hurry();
+    this.isBarrierUrgent ||= !allowsDelay;
     this.barriers.add(barrier, token);
     this.turn.markDirty(this);
   }
 
   flush(): void {
     if (this.isEnded) return;
-    const isUrgent = this.isBarrierAwaited || this.purging.length > 0 || this.settling.length > SETTLING_MAX;
-    const isSyncDue = this.isSettlingPersistent || this.returns?.isPersistent === true || this.permit.isUnsent;
-    if (this.isKeeping && !isUrgent && !isSyncDue) {
+    const isUrgent = this.isBarrierUrgent || this.purging.length > 0 || this.settling.length > SETTLING_MAX;
+    const isSyncDue = this.isSettlingPersistent || this.returns?.isPersistent === true || this.deliveryBound.isUnsent;
+    if (this.hasDeferredTransient && !isUrgent && !isSyncDue) {
       this.deferred.trim();
       if (this.settling.length === 0) this.placeBarriers(); // a restart loses the deferred messages in any case
       this.leader.wake(); // so that `advance` is called
       return;
     }
-    if (this.isKeeping || !this.leader.isWritingAlone) this.endDeferring();
-    this.writeWaiting();
-    // The next positions are reserved for these messages, so no other operation can be appended yet.
-    if (this.waiting.length > 0 || this.deferred.length > 0) return;
+    if (this.hasDeferredTransient || !this.leader.isWritingAlone) this.endDeferring();
+    this.appendSlices();
+    // The next positions belong to these messages, so no other operation can be appended yet.
+    if (this.sliced.length > 0 || this.deferred.length > 0) return;
     // A single replica does not write a message whose settle is in the log already.
-    const isHeld = this.hasUnsent && !isUrgent && !this.hasPublished && !this.leader.isAlone;
+    const mayPiggyback = this.hasUnsent && !isUrgent && !this.hasPublished && !this.leader.isAlone;
     this.hasPublished = false;
-    this.isBarrierAwaited = false;
-    this.permit.append();
+    this.isBarrierUrgent = false;
+    this.deliveryBound.append();
     if (isUrgent) this.leader.hurry();
-    if (isHeld) this.leader.wake();
-    else this.releaseSettles();
+    if (mayPiggyback) this.leader.wake();
+    else this.appendUnsent();
   }
 
-  /** False while an earlier settle is in progress, so that settles alone cause one commit at a time. */
-  get hasHeldSettles(): boolean {
-    const isReserved = this.waiting.length > 0 || this.deferred.length > 0;
-    return this.hasUnsent && this.settledAt <= this.leader.watermark && !isReserved && !this.isEnded;
+  /** True if `appendUnsent` has work. False while an earlier settle is uncommitted, so that settles cause one commit at a time. */
+  get hasSettlesToSend(): boolean {
+    const hasUnwritten = this.sliced.length > 0 || this.deferred.length > 0;
+    return this.hasUnsent && this.settledAt <= this.leader.watermark && !hasUnwritten && !this.isEnded;
   }
 
-  releaseSettles(): void {
+  appendUnsent(): void {
     this.appendChanges();
     this.placeBarriers();
   }
@@ -485,10 +496,10 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
       if (item.storeState === StoreState.writing) item.storeState = StoreState.stored;
     }
     this.returns?.onCommitted(watermark);
-    if (watermark >= this.sliceEnd) this.slicedBytes = 0;
-    if (this.waiting.length > 0 || this.deferred.length > 0 || this.hasUnsent || this.purging.length > 0)
+    if (watermark >= this.lastPartAt) this.uncommittedPartBytes = 0;
+    if (this.sliced.length > 0 || this.deferred.length > 0 || this.hasUnsent || this.purging.length > 0)
       this.turn.markDirty(this);
-    this.permit.onCommitted(watermark);
+    this.deliveryBound.onCommitted(watermark);
     this.listener?.onStored(watermark);
     this.barriers.tell(this.leader.watermark);
   }
@@ -511,16 +522,16 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
    * hand-over, everything that was appended before is still committed.
    */
   end(): void {
-    if (!this.isEnded && !this.leader.isStopped && this.waiting.length === 0) {
+    if (!this.isEnded && !this.leader.isStopped && this.sliced.length === 0) {
       this.endDeferring();
       this.appendChanges();
-      this.permit.appendLast();
+      this.deliveryBound.appendLast();
     }
-    this.permit.detach();
+    this.deliveryBound.detach();
     this.isEnded = true;
     this.uncommitted.clear();
     this.uncommittedBytes = 0;
-    this.waiting.clear();
+    this.sliced.clear();
     this.deferred.clear();
     this.barriers.clear();
   }

@@ -2,13 +2,13 @@
  * Flushes the leaders of a node at the time that `whenToSend` has chosen. Each kind of delay has one timer for all
  * queues, so a queue that is added later waits for a shorter time.
  *
- *   wake    at the end of this turn
- *   delay   after BATCH_DELAY_MS
- *   hold    in the queue's own next batch, which shares the frame and the rows of the log;
- *           or after a batch of any queue, which shares socket writes and commits; or after HELD_MS_MAX
+ *   wake        at the end of this turn
+ *   delay       after BATCH_DELAY_MS
+ *   piggyback   in the queue's own next batch, which shares the frame and the rows of the log;
+ *               or after a batch of any queue, which shares socket writes and commits; or after PIGGYBACK_MS_MAX
  */
 import { RingQueue } from '../../proto/base/ring-queue.ts';
-import { BATCH_DELAY_MS, HELD_MS_MAX, OWN_BATCH_MS } from '../replication/when-to-send.ts';
+import { BATCH_DELAY_MS, OWN_BATCH_MS, PIGGYBACK_MS_MAX } from '../replication/when-to-send.ts';
 import type { ReplicationOptions } from './options.ts';
 import type { QueueCopy } from './queue-copy.ts';
 
@@ -25,8 +25,8 @@ export class SendScheduler {
   private readonly woken = new RingQueue<QueueCopy>();
   private readonly delayed = new Set<QueueCopy>();
   /** Also has replicas that have sent their own batch since. */
-  private readonly held = new Set<QueueCopy>();
-  private holdTimer: 'off' | 'running' | 'ended' = 'off';
+  private readonly piggybacking = new Set<QueueCopy>();
+  private piggybackTimer: 'off' | 'running' | 'ended' = 'off';
 
   constructor(after: ReplicationOptions['after'], host: SchedulerHost) {
     this.after = after;
@@ -43,10 +43,10 @@ export class SendScheduler {
     this.delayed.add(copy);
   }
 
-  hold(copy: QueueCopy, nowMs: number): void {
-    copy.beginHold(nowMs);
-    this.held.add(copy);
-    if (this.holdTimer === 'off') this.startHoldTimer(HELD_MS_MAX);
+  piggyback(copy: QueueCopy, nowMs: number): void {
+    copy.beginPiggyback(nowMs);
+    this.piggybacking.add(copy);
+    if (this.piggybackTimer === 'off') this.startPiggybackTimer(PIGGYBACK_MS_MAX);
   }
 
   flush(nowMs: number): void {
@@ -54,44 +54,45 @@ export class SendScheduler {
     for (let count = this.woken.length; count > 0; count--) {
       if (this.host.flushCopy(this.woken.shift()!, nowMs)) isWriting = true;
     }
-    if (this.holdTimer === 'ended' || (isWriting && this.held.size > 0)) this.flushHeld(nowMs, isWriting);
+    if (this.piggybackTimer === 'ended' || (isWriting && this.piggybacking.size > 0))
+      this.flushPiggybacking(nowMs, isWriting);
   }
 
-  private flushHeld(nowMs: number, isWriting: boolean): void {
+  private flushPiggybacking(nowMs: number, isWriting: boolean): void {
     const copies: QueueCopy[] = [];
-    this.takeHeld(nowMs, isWriting, copies);
+    this.takePiggybacking(nowMs, isWriting, copies);
     for (const copy of copies) if (copy.leader !== null && !copy.isWoken) this.host.flushCopy(copy, nowMs);
   }
 
-  /** Moves the held replicas that must send now to `taken`. */
-  private takeHeld(nowMs: number, isWriting: boolean, taken: QueueCopy[]): void {
+  /** Moves the piggybacking replicas that must send now to `taken`. */
+  private takePiggybacking(nowMs: number, isWriting: boolean, taken: QueueCopy[]): void {
     const isDue = isWriting || nowMs - this.oldestMs(nowMs) >= OWN_BATCH_MS;
-    for (const copy of this.held) {
-      if (copy.heldSinceMs < Infinity) {
-        if (!isDue || (copy.isBusy && nowMs - copy.heldSinceMs < OWN_BATCH_MS)) continue;
-        copy.endHold();
+    for (const copy of this.piggybacking) {
+      if (copy.piggybackSinceMs < Infinity) {
+        if (!isDue || (copy.isBusy && nowMs - copy.piggybackSinceMs < OWN_BATCH_MS)) continue;
+        copy.endPiggyback();
         taken.push(copy);
       }
-      this.held.delete(copy);
+      this.piggybacking.delete(copy);
     }
-    if (this.holdTimer === 'running') return;
-    if (this.held.size === 0) this.holdTimer = 'off';
-    else this.startHoldTimer(Math.floor(this.oldestMs(nowMs) + HELD_MS_MAX - nowMs));
+    if (this.piggybackTimer === 'running') return;
+    if (this.piggybacking.size === 0) this.piggybackTimer = 'off';
+    else this.startPiggybackTimer(Math.floor(this.oldestMs(nowMs) + PIGGYBACK_MS_MAX - nowMs));
   }
 
   private oldestMs(nowMs: number): number {
     let oldestMs = nowMs;
-    for (const copy of this.held) oldestMs = Math.min(oldestMs, copy.heldSinceMs);
+    for (const copy of this.piggybacking) oldestMs = Math.min(oldestMs, copy.piggybackSinceMs);
     return oldestMs;
   }
 
-  private startHoldTimer(ms: number): void {
-    this.holdTimer = 'running';
-    this.after(ms, this.endHoldTimer);
+  private startPiggybackTimer(ms: number): void {
+    this.piggybackTimer = 'running';
+    this.after(ms, this.endPiggybackTimer);
   }
 
-  private readonly endHoldTimer = (): void => {
-    this.holdTimer = 'ended';
+  private readonly endPiggybackTimer = (): void => {
+    this.piggybackTimer = 'ended';
     this.host.requestFlush();
   };
 

@@ -8,7 +8,7 @@
  *               returns the position of the original: confirm when that is committed, and mayConfirm is true (rule 20).
  *               Accept publishes of a node in order, and only after telling it that this node leads the queue. Otherwise a
  *               later sequence would make earlier ones look like duplicates (rule 22).
- *   deliver     Immediately while isFlowing, otherwise when committed (rule 8). `Permit` limits this further
+ *   deliver     Immediately while isFlowing, otherwise when committed (rule 8). `DeliveryBound` limits this further
  *               (rules 36 and 57). isCurrent() checks whether an ack names a position of this log (rule 3).
  *   settle      settle(ranges) for acks, auto-acks and expiry. Answer, and release the message, when it is committed.
  *   promotion   Read the live messages from the store.
@@ -160,7 +160,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     return this.role.replicas.length === 1 && !this.role.isUncleanAllowed && !this.role.isShort;
   }
 
-  /** True while a commit is running and there are no followers. New operations would only wait for its end. */
+  /** True while a database commit is running and there are no followers. New operations would only wait for its end. */
   get isWritingAlone(): boolean {
     return this.replica.applied > this.replica.watermark && this.isAlone;
   }
@@ -197,7 +197,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
   }
 
   /** False while another replica may lead (rule 57). */
-  get mayDeliver(): boolean {
+  get isWitnessed(): boolean {
     return this.role.replicas.length === 1 || this.node.isWitnessed();
   }
 
@@ -468,7 +468,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     this.replica.applySkipped();
     const wasPair = this.isPair;
     this.role = role;
-    if (this.isPair !== wasPair) this.output.wake(); // so that `Permit` renews the bound
+    if (this.isPair !== wasPair) this.output.wake(); // so that `DeliveryBound` renews the bound
     this.followers.onRole(role);
     this.set.onRole(role);
     this.advanceWatermark();

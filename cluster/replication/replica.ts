@@ -42,7 +42,7 @@ export const UNKNOWN = -2;
 /** When the history has this many epochs, those before the oldest live message are removed. */
 const EPOCHS_BEFORE_TRIM = 32;
 /**
- * Maximum number of committed epochs in the history, even if older messages are live. Every commit writes the history.
+ * Maximum number of committed epochs in the history, even if older messages are live. Every database commit writes it.
  * A replica that has missed all these epochs fetches every message again (rule 1).
  */
 export const COMMITTED_EPOCHS_MAX = 256;

@@ -86,9 +86,9 @@ export interface LogPositions {
    * Takes a ready, transient message instead of `append`, if its confirm needs no commit. The log writes it later,
    * unless it is settled by then.
    */
-  keep(item: QueuedMessage): boolean;
+  deferTransient(item: QueuedMessage): boolean;
   /** Writes these messages, because the queue needs their commit. */
-  writeKept(): void;
+  appendDeferredTransient(): void;
 }
 
 export interface QueueLog {
@@ -147,9 +147,9 @@ export interface QueueLog {
    * Calls `done` with `token` in the stores stage when everything that this log received so far is on disk.
    * If nothing is pending, `done` is called without waiting for a commit, but never inside this call. Used for
    * tx.commit and normal stops.
-   * @param isPatient true if the commit may be delayed as usual
+   * @param allowsDelay true if the commit may be delayed as usual
    */
-  barrier(done: LogBarrier, token: number, isPatient?: boolean): void;
+  barrier(done: LogBarrier, token: number, allowsDelay?: boolean): void;
 
   /** Deletes the queue's records in slices. No other call may follow. */
   remove(): void;

@@ -68,7 +68,7 @@ test('a retry stores the release of messages that the queue has not read, also b
     assert.deepEqual(await scene.retry(reads), { count: 700 }, 'a repeated question gets the same answer');
     scene.restart();
     assert.ok(scene.queue instanceof LocalQueue);
-    assert.equal(scene.queue.contents.returner.delayedBelow(0), 0, 'no due time is left on disk');
+    assert.equal(scene.queue.contents.requeuer.delayedBelow(0), 0, 'no due time is left on disk');
   }
 });
 

@@ -7,7 +7,7 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { HELD_MS_MAX } from '../../cluster/replication/when-to-send.ts';
+import { PIGGYBACK_MS_MAX } from '../../cluster/replication/when-to-send.ts';
 import { type Queue, SettleOutcome } from '../../node/broker/queue/queue.ts';
 import { methodFrame } from '../../proto/amqp091/frame-writer.ts';
 import type { Method } from '../../proto/amqp091/methods.generated.ts';
@@ -87,7 +87,7 @@ test('a lone settle is sent after a limited time, and the last watermark follows
   publish(QUORUM);
   await world.live(200);
   const heldMs = batches.find(({ hasSettle }) => hasSettle)!.atMs - ackedAtMs[0]!;
-  assert.ok(heldMs > 15 && heldMs < HELD_MS_MAX + 5, `held for ${heldMs} ms`);
+  assert.ok(heldMs > 15 && heldMs < PIGGYBACK_MS_MAX + 5, `held for ${heldMs} ms`);
   assert.deepEqual(
     batches.map(({ hasSettle }) => hasSettle),
     [false, true, false],

@@ -7,9 +7,9 @@
 import { encodeMessages } from '../../../proto/backup/contents.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { within } from '../../base/within.ts';
+import type { BackupWatch, Cursors } from '../../broker/queue/backup-watches.ts';
 import { SLICE_BYTES_MAX } from '../../broker/queue/browser.ts';
 import type { LogRequest, LogSlice } from '../../broker/queue/contents-owner.ts';
-import type { Cursors, Watch } from '../../broker/queue/departures.ts';
 import type { LocalQueue } from '../../broker/queue/local-queue.ts';
 import { byPosition } from '../../broker/queue/ordered-ring.ts';
 import type { QueueReply } from '../../broker/queue/queue.ts';
@@ -74,9 +74,9 @@ export async function answerAsLeader(
   }
   if (!(await isCommitted(queue))) return null;
   const { contents } = queue;
-  const count = contents.waitingCount + queue.unsettledCount + (contents.uncommitted?.count ?? 0);
+  const count = contents.waitingCount + queue.unsettledCount + (contents.readyAfterCommit?.count ?? 0);
   let attempts = 0;
-  while (attempts < ATTEMPTS_MAX && contents.repeats.knows(question.backupId + attempts, 1)) attempts++;
+  while (attempts < ATTEMPTS_MAX && contents.duplicates.knows(question.backupId + attempts, 1)) attempts++;
   return { count, transientCount: count - contents.persistentCount, attempts };
 }
 
@@ -87,7 +87,7 @@ export async function answerAsLeader(
  */
 async function sliceOf(
   queue: LocalQueue | null,
-  watch: Watch,
+  watch: BackupWatch,
   before: Cursors,
   asked: number | null,
 ): Promise<Answers['slice'] | null> {

@@ -1,9 +1,9 @@
 /**
- * The watches that backups keep on the queues that this node leads (`node/broker/queue/departures.ts`). They are only in
+ * The watches that backups keep on the queues that this node leads (`node/broker/queue/backup-watches.ts`). They are only in
  * memory, and end if their backup falls silent. A backup notices a missing watch when it reads the queue.
  */
 
-import type { Watch, WatchBudget } from '../../broker/queue/departures.ts';
+import type { BackupWatch, WatchBudget } from '../../broker/queue/backup-watches.ts';
 import { ledQueueOf } from '../../broker/stored/internal-queues.ts';
 import type { Topology } from '../../broker/topology/topology.ts';
 
@@ -23,9 +23,12 @@ export type WatchStep =
 
 export class Watches {
   private readonly budget: WatchBudget = { freeBytes: KEPT_BYTES_MAX };
-  private readonly cuts = new Map<string, { readonly byQueue: Map<number, Watch>; readonly timer: NodeJS.Timeout }>();
+  private readonly cuts = new Map<
+    string,
+    { readonly byQueue: Map<number, BackupWatch>; readonly timer: NodeJS.Timeout }
+  >();
 
-  find(cutId: string | undefined, queueId: number): Watch | null {
+  find(cutId: string | undefined, queueId: number): BackupWatch | null {
     return this.cuts.get(cutId ?? '')?.byQueue.get(queueId) ?? null;
   }
 

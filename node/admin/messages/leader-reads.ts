@@ -160,15 +160,15 @@ async function remove(queue: LocalQueue, ids: readonly string[]): Promise<Leader
 
 /** Makes all delayed messages ready, and resolves when that is stored. */
 async function retryDelayed(queue: LocalQueue): Promise<{ readonly count: number } | 'lost'> {
-  const { lanes, returner } = queue.contents;
+  const { lanes, requeuer } = queue.contents;
   let count = 0;
   const release: BrowseRequest['shouldRemove'] = (item) => {
-    if (returner.release(item)) count++;
+    if (requeuer.release(item)) count++;
     return false;
   };
   // The lanes come first, because their delayed messages may be set aside meanwhile.
   for (const { lane, firstPosition } of lanes.all()) {
-    const until = returner.delayedBelow(lane);
+    const until = requeuer.delayedBelow(lane);
     for (let from: Place | null = { lane, position: firstPosition }; from?.lane === lane && from.position < until; ) {
       const slice = await browse(queue, { from, until, countMax: SLICE_COUNT_MAX, isLanesOnly: true }, release);
       if (slice === null) return 'lost';
@@ -177,10 +177,10 @@ async function retryDelayed(queue: LocalQueue): Promise<{ readonly count: number
   }
   if (queue.isDeleted) return 'lost';
   count += queue.delayedCount;
-  returner.releaseAll();
+  requeuer.releaseAll();
   queue.wake();
   while (queue.contents.delayed?.isReleasing === true) await pause(RETRY_MS);
-  returner.onStoredReleased();
+  requeuer.onStoredReleased();
   return (await isStored(queue)) ? { count } : 'lost';
 }
 
@@ -217,7 +217,7 @@ function browse(
 }
 
 function peeked(
-  { contents: { returner, groups, aside } }: LocalQueue,
+  { contents: { requeuer, groups, aside } }: LocalQueue,
   { item, message, isRedelivered }: BrowsedMessage,
   { bodyBytesMax, isJoined }: ScanQuestion,
 ): PeekedMessage {
@@ -225,7 +225,7 @@ function peeked(
     id: idOf(item),
     isRedelivered,
     deliveryCount: item.deliveryCount,
-    dueAtMs: returner.isDelayed(item) ? item.dueAtMs : null,
+    dueAtMs: requeuer.isDelayed(item) ? item.dueAtMs : null,
     isBlocked: aside?.has(item) === true && (groups?.blocked.groupOf(item) ?? null) !== null,
     isPersistent: item.isPersistent || message.isPersistent,
     arrivedAtMs: item.arrivedAtMs,

@@ -91,11 +91,11 @@ function withArgument(
   name: string,
   declared: SourcedValue,
   ofPolicies: SourcedSetting | undefined,
-  isOverridden: boolean,
+  isLoneRequested: boolean,
 ): SourcedSetting {
   if (ofPolicies === undefined) return { name, ...declared, overridden: [] };
   const { value, source, policy, overridden } = ofPolicies;
-  return isOverridden
+  return isLoneRequested
     ? { ...ofPolicies, overridden: [declared, ...overridden] }
     : { name, ...declared, overridden: [{ value, source, policy }, ...overridden] };
 }

@@ -33,7 +33,8 @@ const CLAIMS_PER_STEP_MAX = 20_000;
 type OpeningQueue = LiveQueue &
   Pick<LocalQueue, 'stopLeading'> &
   Partial<
-    Pick<LocalQueue, 'claim' | 'startServing' | 'lookAhead' | 'contents' | 'lifetime'> & Pick<StreamLeader, 'onResumed'>
+    Pick<LocalQueue, 'claim' | 'startServing' | 'boundPlanner' | 'contents' | 'lifetime'> &
+      Pick<StreamLeader, 'onResumed'>
   >;
 
 /** What the metadata says about a node. */
@@ -139,8 +140,8 @@ export class Leadership implements DeadlineItem {
 
   /** Returns whether a consumer may get, or may have had, another copy of a publish that is stored again (rule 22). */
   mayBeSecond(nodeId: string, { publisherId, sequence }: Message): boolean {
-    const { lookAhead, settings } = this.queue;
-    if (lookAhead?.isDoubtful !== false || settings.overflow === 'reject-publish-dlx') return true;
+    const { boundPlanner, settings } = this.queue;
+    if (boundPlanner?.isDoubtful !== false || settings.overflow === 'reject-publish-dlx') return true;
     return this.unsure.has(nodeId) || this.leader.admit(publisherId, sequence) >= 0;
   }
 
@@ -188,7 +189,7 @@ export class Leadership implements DeadlineItem {
     queue.onResumed?.(nodeId);
     if (!unheard.delete(nodeId)) return;
     // A publish that was refused can be repeated once more, if the answer is lost.
-    if (unheard.size === 0 && queue.settings.overflow === 'drop-head') queue.lookAhead?.endDoubt();
+    if (unheard.size === 0 && queue.settings.overflow === 'drop-head') queue.boundPlanner?.endDoubt();
     this.endWaits();
   }
 

@@ -112,7 +112,12 @@ export class Leaderships implements LeadershipListener {
         return Math.max(log.uncommittedBytes, queues.store.unwrittenBytes);
       },
     };
-    const queue = createQueue(definition, policy, { ...queues, store, positions: log, permit: log.permit });
+    const queue = createQueue(definition, policy, {
+      ...queues,
+      store,
+      positions: log,
+      deliveryBound: log.deliveryBound,
+    });
     queue.beginOpening();
     const members = new Map<string, NodeState>(queues.cluster.nodeIds().map((id) => [id, 'ended']));
     for (const id of context.silentNodes()) members.set(id, 'silent');

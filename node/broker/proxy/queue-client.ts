@@ -73,10 +73,10 @@ export class QueueClient implements LiveQueue, FlowOwner {
   readonly hasFeature: (name: FeatureName) => boolean;
   leader: RemoteLeader;
   /** Whether the leader has confirmed on the current link that it serves this queue. */
-  private isLeading = false;
+  private isLeaderConfirmed = false;
   /** Number of `lead` requests so far. Only the answer to the last one counts. */
   private leadQuestions = 0;
-  /** Requests that wait for `isLeading`. */
+  /** Requests that wait for `isLeaderConfirmed`. */
   private readonly parked = new ParkedQuestions();
   private readonly publishes = new RemotePublishes(this);
   /** True while new publishes are kept from the local leader, because it may have been replaced. */
@@ -138,7 +138,7 @@ export class QueueClient implements LiveQueue, FlowOwner {
   }
 
   private pathFor(bodyBytes: number): QueuePath | null {
-    return this.isLeading ? (this.leader.carrier?.pathOf(this.id, bodyBytes) ?? null) : null;
+    return this.isLeaderConfirmed ? (this.leader.carrier?.pathOf(this.id, bodyBytes) ?? null) : null;
   }
 
   get isUnreachable(): boolean {
@@ -150,7 +150,7 @@ export class QueueClient implements LiveQueue, FlowOwner {
   }
 
   get waitsForNodes(): boolean {
-    if (!this.isLeading) return !this.isUnavailable;
+    if (!this.isLeaderConfirmed) return !this.isUnavailable;
     const mayDeliver = this.led?.mayDeliver;
     return mayDeliver === undefined ? this.lacksMember : !mayDeliver;
   }
@@ -198,7 +198,7 @@ export class QueueClient implements LiveQueue, FlowOwner {
     former.removeQueue(this);
     for (const id of this.holders.ids()) former.removeHolder(id);
     this.leader = this.leaderOf(this.definition.leader);
-    this.isLeading = false;
+    this.isLeaderConfirmed = false;
     this.isLeaderFull = false;
     this.isProbing = false;
     this.interruptPublishes();
@@ -547,7 +547,7 @@ export class QueueClient implements LiveQueue, FlowOwner {
   onLink(): void {
     const { carrier } = this.leader;
     // Resume only once per link. A second resume would make the leader requeue the deliveries that are in flight.
-    if (carrier === null || this.isDeleted || this.isLeading) return;
+    if (carrier === null || this.isDeleted || this.isLeaderConfirmed) return;
     if (this.definition.replication === null) {
       if (this.leader.isServing) this.begin(carrier);
       return;
@@ -564,13 +564,13 @@ export class QueueClient implements LiveQueue, FlowOwner {
   }
 
   onLinkDown(): void {
-    this.isLeading = false;
+    this.isLeaderConfirmed = false;
     this.interruptPublishes();
     this.parked.runAll();
   }
 
   private begin(carrier: Carrier): void {
-    this.isLeading = true;
+    this.isLeaderConfirmed = true;
     this.resume(carrier.pathOf(this.id));
     // For queues without replicas, RemotePeer sends one `resumed` for all.
     if (this.definition.replication !== null) {

@@ -29,7 +29,7 @@ import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
 import type { QueueDestination } from '../exchange/binding.ts';
 import { type PublisherSink, PublishResult } from '../front-end/session.ts';
 import { deadLettersRefused } from '../queue/arguments.ts';
-import { DYING_BYTES_MAX, DYING_COUNT_MAX } from '../queue/dying.ts';
+import { DEAD_LETTERS_BYTES_MAX, DEAD_LETTERS_COUNT_MAX } from '../queue/pending-dead-letters.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts';
 import { UnusableQueue } from '../queue/unusable-queue.ts';
 import { ConfirmTracker } from './confirm-tracker.ts';
@@ -58,8 +58,8 @@ export const PENDING_BYTES_MAX = 64 * 1024 * 1024;
 export const FAN_OUT_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Limits of one queue's dead letters that wait for a queue without a leader. Higher limits could stall the source. */
-const AWAY_COUNT_MAX = DYING_COUNT_MAX / 2;
-const AWAY_BYTES_MAX = DYING_BYTES_MAX / 2;
+const AWAY_COUNT_MAX = DEAD_LETTERS_COUNT_MAX / 2;
+const AWAY_BYTES_MAX = DEAD_LETTERS_BYTES_MAX / 2;
 
 /** Estimated memory of a closed publisher, with its connection, that its held messages keep alive. */
 const HELD_OVERHEAD_BYTES = 16 * 1024;

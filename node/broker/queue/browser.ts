@@ -170,7 +170,7 @@ export class Browser {
       messages.push({ item, message, isRedelivered: item.isRedelivered });
     }
     const removed = messages.filter(({ item, message }) => request.shouldRemove(item, message));
-    for (const { item, message } of removed) this.contents.departures?.keep(item, message);
+    for (const { item, message } of removed) this.contents.backupWatches?.keep(item, message);
     this.remove(
       lane,
       removed.map(({ item }) => item),

@@ -6,7 +6,7 @@
  * This class knows no consumers. When consumers must be served first, it calls `dispatch` of its owner.
  *
  * A replicated queue gets its positions from the log. A message that may not be delivered before its commit waits in
- * `uncommitted`.
+ * `readyAfterCommit`.
  */
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
@@ -17,51 +17,51 @@ import type { LogPositions, QueueLog, QueueLogListener } from '../../../storage/
 import type { QueueTypeMeters } from '../meters/broker-meters.ts';
 import type { DeathReason } from '../meters/drops.ts';
 import { effectiveSettings, type QueueSettings } from './arguments.ts';
-import { AwaitingStore } from './awaiting-store.ts';
+import { BackupWatch, BackupWatches, type WatchBudget } from './backup-watches.ts';
+import type { BoundPlanner } from './bound-planner.ts';
 import { inheritCount } from './carried-count.ts';
 import type { ContentsOwner } from './contents-owner.ts';
 import type { QueueContext } from './context.ts';
 import { Delayed } from './delayed.ts';
-import { Departures, Watch, type WatchBudget } from './departures.ts';
-import { Dying, type DyingOwner } from './dying.ts';
+import { DuplicatePublishes } from './duplicate-publishes.ts';
 import { Eviction } from './eviction.ts';
 import { QueueFlow } from './flow.ts';
 import { Groups, type GroupsOwner } from './groups.ts';
 import { contentOf, InTransit } from './in-transit.ts';
-import type { LookAhead } from './look-ahead.ts';
 import { WATCHED_COUNT } from './loop-detector.ts';
+import { PendingConfirms } from './pending-confirms.ts';
+import { PendingCopies } from './pending-copies.ts';
+import { type DeadLetterOwner, PendingDeadLetters } from './pending-dead-letters.ts';
 import { type EffectivePolicy, PublishOutcome, type PublishSink } from './queue.ts';
+import { ReadyAfterCommit } from './ready-after-commit.ts';
 import { laneOf, ReadyLanes } from './ready-lanes.ts';
-import { Repeats } from './repeats.ts';
-import { Returner, type ReturnerOwner } from './returner.ts';
-import type { ReturnRule } from './returns.ts';
-import { Revivals } from './revivals.ts';
+import { Requeuer, type RequeuerOwner } from './requeuer.ts';
 import { SetAside } from './set-aside.ts';
-import { Uncommitted } from './uncommitted.ts';
+import type { QueueTypeRules } from './type-rules.ts';
 import type { ContentWaiter } from './waiting-for-content.ts';
 
 /** Maximum number of purged messages that are settled in one turn. */
 const PURGED_PER_TURN_MAX = 16_384;
 
-export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, GroupsOwner, ReturnerOwner {
+export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwner, GroupsOwner, RequeuerOwner {
   readonly lanes: ReadyLanes;
   readonly inTransit = new InTransit();
-  readonly dying: Dying;
+  readonly pendingDeadLetters: PendingDeadLetters;
   readonly eviction: Eviction;
   readonly flow: QueueFlow;
   readonly log: QueueLog;
   readonly meters: QueueTypeMeters;
-  readonly returns: ReturnRule;
-  readonly returner: Returner;
+  readonly typeRules: QueueTypeRules;
+  readonly requeuer: Requeuer;
   /** Null unless the queue is replicated. */
-  readonly lookAhead: LookAhead | null;
+  readonly boundPlanner: BoundPlanner | null;
   /** These are null until they are needed. */
   groups: Groups | null = null;
   aside: SetAside | null = null;
   delayed: Delayed | null = null;
-  departures: Departures | null = null;
+  backupWatches: BackupWatches | null = null;
   settings: QueueSettings;
-  /** See `ReturnRule.countsReturns`. A field, because every delivery reads it. */
+  /** See `QueueTypeRules.countsReturns`. A field, because every delivery reads it. */
   countsReturns = false;
   persistentCount = 0;
   persistentBytes = 0;
@@ -70,20 +70,20 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
 
   private readonly queue: ContentsOwner;
   private readonly context: QueueContext;
-  private readonly awaiting: AwaitingStore;
+  private readonly pendingConfirms: PendingConfirms;
   private readonly isStoring: boolean;
   /** Assigns the positions in a replicated queue. If null, this class assigns them. */
   private readonly positions: LogPositions | null;
   private ownNext: number;
   /** Messages that wait for their commit. Null if messages are ready immediately. */
-  readonly uncommitted: Uncommitted | null;
+  readonly readyAfterCommit: ReadyAfterCommit | null;
   private readonly epoch: number;
   /** True if messages left their lane undelivered in this turn. The next messages on disk are then needed soon. */
-  private isDyingOff = false;
+  private hasSkippedMessages = false;
   /** Null until the first idempotent publish. */
-  private knownRepeats: Repeats | null = null;
+  private knownDuplicates: DuplicatePublishes | null = null;
   /** Null until a message must be read for a copy. */
-  private revivals: Revivals | null = null;
+  private pendingCopies: PendingCopies | null = null;
   /** The purged messages that are not settled yet, or null if there are none. The last one is next. */
   private purged: QueuedMessage[] | null = null;
 
@@ -92,28 +92,28 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
     definition: QueueDefinition,
     policy: EffectivePolicy,
     context: QueueContext,
-    returns: ReturnRule,
-    lookAhead: LookAhead | null,
+    typeRules: QueueTypeRules,
+    boundPlanner: BoundPlanner | null,
   ) {
     this.queue = queue;
     this.context = context;
-    this.returns = returns;
-    this.lookAhead = lookAhead;
+    this.typeRules = typeRules;
+    this.boundPlanner = boundPlanner;
     this.meters = context.meters.ofQueue(definition);
     this.epoch = definition.epoch;
     this.isStoring = definition.isDurable;
     this.settings = effectiveSettings(definition, policy, context.cluster.hasFeature('work_queues'));
     this.lanes = new ReadyLanes(context.limits.windowBytesMax, definition.type === 'quorum');
     this.flow = new QueueFlow(context.limits);
-    this.awaiting = new AwaitingStore(queue);
-    this.dying = new Dying(queue, this, context.deadLetters, context.positions !== null);
+    this.pendingConfirms = new PendingConfirms(queue);
+    this.pendingDeadLetters = new PendingDeadLetters(queue, this, context.deadLetters, context.positions !== null);
     this.log = context.store.open(definition.id, definition.epoch, this);
     const { nextPosition, lanes } = this.log.recovered;
     this.positions = context.positions;
-    this.uncommitted = context.positions === null ? null : new Uncommitted();
+    this.readyAfterCommit = context.positions === null ? null : new ReadyAfterCommit();
     this.ownNext = nextPosition;
     this.eviction = new Eviction(this, queue, context.deadLetters);
-    this.returner = new Returner(this, queue.id, context);
+    this.requeuer = new Requeuer(this, queue.id, context);
     if (lanes.length > 0) this.lanes.delayFirstRead(context.firstReads.plan(context.clock.monotonicMs()));
     for (const lane of lanes) {
       this.lanes.recover(lane, nextPosition - 1);
@@ -129,9 +129,9 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
     return Math.max(0, this.timeMs - item.arrivedAtMs);
   }
 
-  get repeats(): Repeats {
-    this.knownRepeats ??= new Repeats(this.queue, this.log);
-    return this.knownRepeats;
+  get duplicates(): DuplicatePublishes {
+    this.knownDuplicates ??= new DuplicatePublishes(this.queue, this.log);
+    return this.knownDuplicates;
   }
 
   get setAside(): SetAside {
@@ -154,7 +154,7 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
 
   /** All messages below this position are ready or were ready. */
   get readyEnd(): number {
-    return this.uncommitted?.first ?? this.nextPosition;
+    return this.readyAfterCommit?.first ?? this.nextPosition;
   }
 
   /** An ordinary queue leaves room for the parts of a large transient body, which a replicated log would need. */
@@ -165,14 +165,14 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
   }
 
   configure(settings: QueueSettings, policy: EffectivePolicy): void {
-    if (this.settings.retry !== null && settings.retry === null) this.returner.releaseAll();
+    if (this.settings.retry !== null && settings.retry === null) this.requeuer.releaseAll();
     const former = this.settings.groups;
     if (this.groups !== null) this.groups.configure(settings.groups, former);
     else if (settings.groups !== null) {
       this.groups = new Groups(this, this.queue, settings.groups, this.context.hashSeed, former === null);
     }
     this.settings = settings;
-    this.countsReturns = this.returns.countsReturns(settings);
+    this.countsReturns = this.typeRules.countsReturns(settings);
     this.lanes.setPriorities(settings.behaviour.priorities);
     this.eviction.limits.take(settings);
     this.eviction.takeTtl(settings.messageTtlMs, policy, this.context.messageTime.nowMs());
@@ -188,16 +188,16 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
     const { eviction } = this;
     const { messageTtlMs, overflow } = this.settings;
     const { bodyBytes } = message;
-    if (overflow !== 'drop-head' && this.lookAhead?.isHandingOver === true) return PublishOutcome.moved;
+    if (overflow !== 'drop-head' && this.boundPlanner?.isHandingOver === true) return PublishOutcome.moved;
     if (this.flow.isFull) this.pausePublisher(sink);
-    if (message.isIdempotent && this.repeats.has(message)) return this.repeats.confirm(sink, token);
+    if (message.isIdempotent && this.duplicates.has(message)) return this.duplicates.confirm(sink, token);
     if (eviction.limits.isSet && overflow !== 'drop-head' && !message.isRestored && eviction.wouldOverflow(bodyBytes)) {
-      return eviction.refuse(message, this.knownRepeats);
+      return eviction.refuse(message, this.knownDuplicates);
     }
-    if (message.isIdempotent) this.repeats.add(message);
+    if (message.isIdempotent) this.duplicates.add(message);
 
     const lane = message.priority < 0 ? 0 : laneOf(message.priority, this.settings);
-    const isPersistent = this.isStoring && (message.isPersistent || this.returns.persistsAll);
+    const isPersistent = this.isStoring && (message.isPersistent || this.typeRules.persistsAll);
     const isMortal = message.expirationMs >= 0 || messageTtlMs !== null;
     const expiresAtMs = isMortal ? eviction.deadlineOf(message.expirationMs, messageTtlMs) : 0;
     const position = this.takePosition(bodyBytes, isPersistent);
@@ -205,7 +205,7 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
     const item = new QueuedMessage(epoch, position, message, lane, isPersistent, bodyBytes, timeMs, expiresAtMs);
     if (message.isRepeated) item.isRepeated = item.isRedelivered = true;
     if (message.deaths > 0 && this.countsReturns) inheritCount(item, message, this.settings);
-    const isKept = this.take(item);
+    const isDeferred = this.take(item);
     if (isPersistent) {
       this.persistentCount++;
       this.persistentBytes += bodyBytes;
@@ -213,10 +213,10 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
     }
 
     if (eviction.limits.isSet && this.isAllReady) eviction.enforceLimits();
-    if (this.uncommitted === null || isKept) {
+    if (this.readyAfterCommit === null || isDeferred) {
       if (!isPersistent || item.storeState === StoreState.settled) return PublishOutcome.accepted;
     }
-    this.awaiting.add(item, sink, token);
+    this.pendingConfirms.add(item, sink, token);
     return PublishOutcome.pending;
   }
 
@@ -225,16 +225,17 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
    * are in flight, because that could deadlock.
    */
   private pausePublisher(sink: PublishSink): void {
-    if (!this.flow.isHeldForDeaths || !this.context.deadLetters.isOwn(sink)) this.flow.pausePublisher(this.queue, sink);
+    if (!this.flow.isPausedForDeadLetters || !this.context.deadLetters.isOwn(sink))
+      this.flow.pausePublisher(this.queue, sink);
   }
 
   /** Appends a message to its lane and to the log. Returns true if a replicated log needs no commit for it. */
   private take(item: QueuedMessage): boolean {
-    if (this.uncommitted === null || this.mayHandOut(item)) {
+    if (this.readyAfterCommit === null || this.mayHandOut(item)) {
       this.lanes.push(item);
-      if (!item.isPersistent && this.positions?.keep(item) === true) return true;
-    } else this.uncommitted.push(item);
-    if (item.isPersistent || this.uncommitted !== null) this.log.append(item);
+      if (!item.isPersistent && this.positions?.deferTransient(item) === true) return true;
+    } else this.readyAfterCommit.push(item);
+    if (item.isPersistent || this.readyAfterCommit !== null) this.log.append(item);
     return false;
   }
 
@@ -242,59 +243,59 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
    * True while the next leader would repeat a dead letter or a publish. It cannot recognise the publishes of a queue that
    * may refuse some (rule 20), so such a queue takes no more during a hand-over.
    */
-  get isBusy(): boolean {
-    if (this.departures !== null && this.departures.leaving.size > 0) return true;
-    const hasDeadLetters = this.inTransit.count > (this.revivals?.count ?? 0);
-    return hasDeadLetters || (this.settings.overflow !== 'drop-head' && !this.awaiting.isEmpty);
+  get hasWorkInFlight(): boolean {
+    if (this.backupWatches !== null && this.backupWatches.leaving.size > 0) return true;
+    const hasDeadLetters = this.inTransit.count > (this.pendingCopies?.count ?? 0);
+    return hasDeadLetters || (this.settings.overflow !== 'drop-head' && !this.pendingConfirms.isEmpty);
   }
 
   get isAllReady(): boolean {
-    return this.uncommitted === null || this.uncommitted.count === 0;
+    return this.readyAfterCommit === null || this.readyAfterCommit.count === 0;
   }
 
   /** True if messages are expected to become deliverable shortly, by their own commit or that of a bound. */
   get isCommitting(): boolean {
-    return (!this.isAllReady || this.lookAhead?.isOpening === true) && this.positions?.isFlowing === true;
+    return (!this.isAllReady || this.boundPlanner?.awaitsOpenBound === true) && this.positions?.isFlowing === true;
   }
 
   /** Returns whether a message may be delivered before its commit (rule 8). It must not overtake a waiting one. */
   private mayHandOut(item: QueuedMessage): boolean {
     if (this.needsCommit(item)) return false;
-    if (this.lookAhead?.isOpening === true) return false; // or a length limit would drop what a consumer could take
+    if (this.boundPlanner?.awaitsOpenBound === true) return false; // or a length limit would drop what a consumer could take
     return this.isAllReady && this.positions?.mayHandOut(item.bodyBytes, item.isPersistent) === true;
   }
 
   private needsCommit({ message }: QueuedMessage): boolean {
-    const { settings, returns, groups } = this;
-    return settings.waitsForCommit || returns.waitsForCommit || groups !== null || message?.isIdempotent === true;
+    const { settings, typeRules, groups } = this;
+    return settings.waitsForCommit || typeRules.waitsForCommit || groups !== null || message?.isIdempotent === true;
   }
 
-  /** True if the oldest message that waits for its commit could be delivered by a lone leader (rule 64). */
-  get hasEarly(): boolean {
-    const item = this.uncommitted?.peek() ?? null;
+  /** True if the first message of `readyAfterCommit` could be delivered by a lone leader (rule 64). */
+  get canReleaseUncommitted(): boolean {
+    const item = this.readyAfterCommit?.peek() ?? null;
     return item !== null && !this.needsCommit(item);
   }
 
   /** True if a dead letter waits for a commit, or if a message does that may expire into one. */
-  get isDeathWaiting(): boolean {
+  get isDeadLetterAwaitingCommit(): boolean {
     if (this.settings.deadLetterExchange === null) return false;
-    return this.dying.isCommitting || (this.hasEarly && this.eviction.mayHaveDeadlines);
+    return this.pendingDeadLetters.isCommitting || (this.canReleaseUncommitted && this.eviction.mayHaveDeadlines);
   }
 
-  /** Makes the messages of `hasEarly` ready. A large one must be on this node's disk, which has the log up to `position`. */
-  releaseEarly(position: number): void {
-    while (this.hasEarly) {
-      const item = this.uncommitted!.peek()!;
+  /** Makes such messages ready. A large one must be on this node's disk, which has the log up to `position`. */
+  releaseUncommitted(position: number): void {
+    while (this.canReleaseUncommitted) {
+      const item = this.readyAfterCommit!.peek()!;
       if (item.position > position && this.positions?.mayHandOut(item.bodyBytes, item.isPersistent) !== true) return;
-      this.lanes.push(this.uncommitted!.shift(item.position)!);
+      this.lanes.push(this.readyAfterCommit!.shift(item.position)!);
       this.queue.wake();
     }
   }
 
   /** Makes the messages up to `position` ready. */
-  private commit(uncommitted: Uncommitted, position: number): void {
-    if (uncommitted.count === 0) return;
-    for (let item = uncommitted.shift(position); item !== null; item = uncommitted.shift(position)) {
+  private commit(readyAfterCommit: ReadyAfterCommit, position: number): void {
+    if (readyAfterCommit.count === 0) return;
+    for (let item = readyAfterCommit.shift(position); item !== null; item = readyAfterCommit.shift(position)) {
       this.lanes.push(item);
     }
     if (this.eviction.limits.isSet) this.eviction.enforceLimits();
@@ -305,7 +306,7 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
 
   /** Removes a message permanently. The message must have left its lane already. */
   finish(item: QueuedMessage): void {
-    if (item.deliveryCount >= WATCHED_COUNT) this.returner.forgetLoop();
+    if (item.deliveryCount >= WATCHED_COUNT) this.requeuer.forgetLoop();
     if (item.isPersistent) {
       this.persistentCount--;
       this.persistentBytes -= item.bodyBytes;
@@ -314,24 +315,24 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
     const state = item.storeState;
     if (state === StoreState.none) return;
     this.log.settle(item);
-    if (state === StoreState.pending && item.sink !== null) this.awaiting.onSettledEarly(item);
+    if (state === StoreState.pending && item.sink !== null) this.pendingConfirms.onSettledEarly(item);
   }
 
   /** Like `finish`, for a message that the broker has moved elsewhere. A backup may still need its content. */
   finishMoved(item: QueuedMessage): void {
-    if (this.departures?.wants(item) === true) {
+    if (this.backupWatches?.wants(item) === true) {
       if (item.message === null) {
-        this.departures.leaving.add(item);
+        this.backupWatches.leaving.add(item);
         this.readForCopy(item, null);
         return;
       }
-      this.departures.keep(item, item.message);
+      this.backupWatches.keep(item, item.message);
     }
     this.finish(item);
   }
 
   die(item: QueuedMessage, reason: DeathReason, annotations: Buffer | null = null): void {
-    this.isDyingOff = true;
+    this.hasSkippedMessages = true;
     const isDeadLettered = this.settings.deadLetterExchange !== null;
     this.meters.onDeath(this.queue, item.message, this.waitedMs(item), reason, isDeadLettered);
     if (!isDeadLettered) {
@@ -339,8 +340,8 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
       return;
     }
     this.groups?.onDeath(item);
-    if (item.storeState === StoreState.pending) this.positions?.writeKept(); // a dead letter waits for the commit
-    this.dying.bury(item, reason, annotations);
+    if (item.storeState === StoreState.pending) this.positions?.appendDeferredTransient(); // a dead letter waits for the commit
+    this.pendingDeadLetters.add(item, reason, annotations);
   }
 
   /** Sets a message aside until its `dueAtMs`. It has no content if it was returned after leaving memory. */
@@ -352,7 +353,7 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
 
   /** Delays the message that was first in its lane, because its log has a due time for it. */
   delayAgain(item: QueuedMessage): void {
-    this.isDyingOff = true;
+    this.hasSkippedMessages = true;
     this.delay(item);
   }
 
@@ -371,7 +372,7 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
 
   /** Appends a copy and settles the original. Both changes are in the same commit. */
   private requeueAtTail(item: QueuedMessage, message: Message): void {
-    this.departures?.keep(item, message, true);
+    this.backupWatches?.keep(item, message, true);
     const { lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs } = item;
     const position = this.takePosition(bodyBytes, isPersistent);
     const epoch = this.epoch;
@@ -386,38 +387,38 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
       this.log.requeue(copy);
       this.eviction.onDueTime(); // the copy is set aside when it is first in its lane
     }
-    this.awaiting.replace(item, copy);
+    this.pendingConfirms.replace(item, copy);
     if (item.storeState !== StoreState.none) this.log.settle(item);
   }
 
-  onBuried(item: QueuedMessage): void {
+  onDeadLetterDone(item: QueuedMessage): void {
     this.finishMoved(item);
     this.queue.wake();
   }
 
   /** True while messages wait for their content, to be copied to the tail or for a backup. Their end wakes the queue. */
   get isCopying(): boolean {
-    return this.revivals !== null && this.revivals.count > 0;
+    return this.pendingCopies !== null && this.pendingCopies.count > 0;
   }
 
   /** Takes a message that has no content in memory, or must not overtake such a message. */
   private readForCopy(item: QueuedMessage, annotations: Buffer | null): void {
     this.inTransit.add(item, annotations);
-    this.revivals ??= new Revivals(this);
-    this.revivals.add(item);
+    this.pendingCopies ??= new PendingCopies(this);
+    this.pendingCopies.add(item);
   }
 
   /** Called when the content of a message that was passed to `fetchContent` has been read. */
   onContent(item: QueuedMessage): void {
-    if (this.revivals?.has(item) === true) this.makeCopies();
-    else this.dying.onContent();
+    if (this.pendingCopies?.has(item) === true) this.makeCopies();
+    else this.pendingDeadLetters.onContent();
   }
 
   private makeCopies(): void {
-    for (let item = this.revivals?.shift(); item; item = this.revivals?.shift()) {
+    for (let item = this.pendingCopies?.shift(); item; item = this.pendingCopies?.shift()) {
       this.inTransit.remove(item);
       const message = this.inTransit.takeContent(item);
-      if (this.departures?.leaving.delete(item) === true) this.finishMoved(item);
+      if (this.backupWatches?.leaving.delete(item) === true) this.finishMoved(item);
       else this.requeueAtTail(item, message);
       this.queue.wake();
     }
@@ -426,8 +427,8 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
   /** Forgets the dead letters and the messages that wait for their copy, without settling them. */
   forgetInTransit(): void {
     this.inTransit.clear();
-    this.dying.clear();
-    this.revivals = null;
+    this.pendingDeadLetters.clear();
+    this.pendingCopies = null;
   }
 
   onGroupsEnded(): void {
@@ -435,12 +436,12 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
   }
 
   /** Begins to keep the messages that leave the queue, for a backup. @param from all positions below it have been read */
-  watchForBackup(budget: WatchBudget, from: number): Watch {
-    this.departures ??= new Departures();
-    return new Watch(this.departures, this, budget, from);
+  watchForBackup(budget: WatchBudget, from: number): BackupWatch {
+    this.backupWatches ??= new BackupWatches();
+    return new BackupWatch(this.backupWatches, this, budget, from);
   }
 
-  onDyingRoom(): void {
+  onRoomForDeadLetters(): void {
     this.queue.wake();
   }
 
@@ -455,7 +456,7 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
    * on disk are settled as a range, and the others over several turns, because there may be a million.
    */
   purge(): number {
-    this.returner.forgetLoop();
+    this.requeuer.forgetLoop();
     this.groups?.onPurge();
     const inMemory = this.takeAllAside();
     const onDisk = this.lanes.purge(this.log, inMemory);
@@ -490,7 +491,7 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
   endTurn(): void {
     this.eviction.expire();
     if (this.eviction.limits.isSet) this.eviction.enforceLimits();
-    this.dying.nextTurn();
+    this.pendingDeadLetters.nextTurn();
     if (this.purged !== null) this.settlePurged(this.purged);
     this.groups?.endTurn();
   }
@@ -502,19 +503,19 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
    */
   balanceMemory(nowMs: number, isWanted: boolean, isUsed: boolean): void {
     const { flow, lanes, log } = this;
-    if (lanes.isOverWindow && !flow.isHeldForConsumers) this.positions?.writeKept();
-    const hasUnwritten = !this.awaiting.isEmpty || lanes.isOverWindow;
+    if (lanes.isOverWindow && !flow.isPausedForConsumers) this.positions?.appendDeferredTransient();
+    const hasUnwritten = !this.pendingConfirms.isEmpty || lanes.isOverWindow;
     const unwrittenBytes = hasUnwritten ? this.context.store.unwrittenBytes : 0;
     const staying = lanes.isOverWindow ? lanes.stayingBytes : 0;
-    const memoryBytes = lanes.memoryBytes - staying + (this.uncommitted?.memoryBytes ?? 0);
+    const memoryBytes = lanes.memoryBytes - staying + (this.readyAfterCommit?.memoryBytes ?? 0);
     const readyBytes = lanes.bytes + lanes.count * MESSAGE_OVERHEAD_BYTES;
-    flow.evaluate(this.queue, nowMs, unwrittenBytes, memoryBytes, readyBytes, this.eviction.isHeldForDeaths);
-    if (lanes.isOverWindow && !flow.isHeldForConsumers && lanes.relieve(log)) this.queue.wake();
+    flow.evaluate(this.queue, nowMs, unwrittenBytes, memoryBytes, readyBytes, this.eviction.mustPauseForDeadLetters);
+    if (lanes.isOverWindow && !flow.isPausedForConsumers && lanes.pageOut(log)) this.queue.wake();
     if (!isUsed && !isWanted) lanes.pageTails(log);
     if (this.eviction.limits.isSet) lanes.allowFirstRead();
     this.aside?.balance();
-    lanes.pump(log, nowMs, isWanted || this.isDyingOff);
-    this.isDyingOff = false;
+    lanes.startReads(log, nowMs, isWanted || this.hasSkippedMessages);
+    this.hasSkippedMessages = false;
   }
 
   /** Marks a recovered message as not ready, because a client received it from the previous leader. */
@@ -525,19 +526,19 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
 
   /** Answers the publishers and removes the log of a deleted queue. */
   remove(): void {
-    this.departures?.onDeleted(this.queue.unsettledCount > 0);
-    this.awaiting.endAll();
+    this.backupWatches?.onDeleted(this.queue.unsettledCount > 0);
+    this.pendingConfirms.endAll();
     this.stopLeading();
     this.log.remove();
   }
 
   /** Forgets all messages without answering their publishers. The next leader answers them. */
   stopLeading(): void {
-    this.lookAhead?.stop();
-    this.departures?.stop();
-    this.awaiting.clear();
-    this.uncommitted?.clear();
-    this.flow.letGo(this.queue);
+    this.boundPlanner?.stop();
+    this.backupWatches?.stop();
+    this.pendingConfirms.clear();
+    this.readyAfterCommit?.clear();
+    this.flow.resumeAll(this.queue);
     this.forgetInTransit();
     this.lanes.clear();
     this.takeAllAside();
@@ -549,10 +550,10 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
   // The log
 
   onStored(position: number): void {
-    if (this.uncommitted !== null) this.commit(this.uncommitted, position);
-    this.awaiting.onStored(position);
+    if (this.readyAfterCommit !== null) this.commit(this.readyAfterCommit, position);
+    this.pendingConfirms.onStored(position);
     this.queue.onStored(position);
-    this.dying.onStored();
+    this.pendingDeadLetters.onStored();
     this.groups?.onStored();
     this.aside?.freeStored();
     this.lanes.freePaged();
@@ -570,7 +571,7 @@ export class Contents implements QueueLogListener, ContentWaiter, DyingOwner, Gr
     this.queue.counters.diskReads += items.length;
     this.lanes.onRead(lane, items, isEnd, this);
     this.queue.wake();
-    if (this.returner.findDelayed(lane)) this.isDyingOff = true;
+    if (this.requeuer.findDelayed(lane)) this.hasSkippedMessages = true;
   }
 
   handedOutBelow(lane: number): number {

@@ -2,7 +2,7 @@
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { FeatureName } from '../../../cluster/metadata/features.ts';
-import type { Permit } from '../../../cluster/replication/permit.ts';
+import type { DeliveryBound } from '../../../cluster/replication/delivery-bound.ts';
 import type { Clock, MessageTime } from '../../../proto/base/clock.ts';
 import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
@@ -93,7 +93,7 @@ export interface QueueContext {
   /** Assigns positions in a replicated queue. If null, the queue does that itself. */
   readonly positions: LogPositions | null;
   /** Limits the deliveries and dead letters of a replicated queue. */
-  readonly permit?: Permit;
+  readonly deliveryBound?: DeliveryBound;
   readonly deadLetters: DeadLetters;
   readonly owner: QueueOwner;
   readonly deadlines: Deadlines;

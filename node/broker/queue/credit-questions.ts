@@ -12,7 +12,7 @@
 import type { DispatchedQueue, Dispatcher } from './dispatcher.ts';
 import type { CreditQuestion, HolderId } from './queue.ts';
 import type { QueueConsumer } from './scheduler.ts';
-import type { Upkeep } from './upkeep.ts';
+import type { QueueTimers } from './timers.ts';
 import { QUESTION_MS_MAX } from './waiters.ts';
 
 interface Waiting {
@@ -24,15 +24,15 @@ interface Waiting {
 export class CreditQuestions {
   private readonly queue: DispatchedQueue;
   private readonly dispatcher: Dispatcher;
-  private readonly upkeep: Upkeep;
+  private readonly timers: QueueTimers;
   private readonly byHolder = new Map<HolderId, Waiting>();
   /** The consumers that have a `watch`. */
   private readonly watchers: QueueConsumer[] = [];
 
-  constructor(queue: DispatchedQueue, dispatcher: Dispatcher, upkeep: Upkeep) {
+  constructor(queue: DispatchedQueue, dispatcher: Dispatcher, timers: QueueTimers) {
     this.queue = queue;
     this.dispatcher = dispatcher;
-    this.upkeep = upkeep;
+    this.timers = timers;
   }
 
   /** Replaces the question of a consumer. */
@@ -92,22 +92,22 @@ export class CreditQuestions {
 
   /** Returns whether the next delivery waits for other nodes or for a read. The end of that wait wakes the queue. */
   private isStalled(): boolean {
-    const { lookAhead, lanes } = this.queue.contents;
-    if (lookAhead !== null && (lookAhead.isHoldingBack || !lookAhead.isLeading)) return true;
+    const { boundPlanner, lanes } = this.queue.contents;
+    if (boundPlanner !== null && (boundPlanner.isHoldingBack || !boundPlanner.mayDeliver)) return true;
     return lanes.peek() === null && lanes.all().some((lane) => lane.isReading);
   }
 
   private expectsDelivery(consumer: QueueConsumer, waiting: Waiting, nowMs: number): boolean {
-    const { scheduler, contents, returning } = this.queue;
+    const { scheduler, contents, released } = this.queue;
     if (consumer.credit === 0 || !scheduler.isActive(consumer)) return false;
-    if (consumer.unsettledCount >= consumer.unsettledMax) return false; // as during a trial, see `Suspects`
+    if (consumer.unsettledCount >= consumer.unsettledMax) return false; // as during a trial, see `CrashSuspects`
     if (!this.dispatcher.isOpenFor(consumer.request.isAutoAck)) return false;
-    if (contents.eviction.expectsReady || returning.isBusy || contents.isCopying) return true;
+    if (contents.eviction.expectsReady || released.isRequeuing || contents.isCopying) return true;
     if (!contents.isCommitting) return false;
     waiting.commit ??= { end: contents.nextPosition, untilMs: nowMs + QUESTION_MS_MAX };
     const { end, untilMs } = waiting.commit;
     if (contents.readyEnd >= end || nowMs >= untilMs) return false;
-    this.upkeep.watchTimeout(untilMs);
+    this.timers.watchTimeout(untilMs);
     return true;
   }
 }

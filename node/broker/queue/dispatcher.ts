@@ -2,7 +2,7 @@
  * Delivers the ready messages of a queue to its consumers and to basic.get, and
  * records each delivery as unsettled.
  *
- * The gate decides when, the scheduler chooses the consumer, and Contents chooses
+ * The throttle decides when, the scheduler chooses the consumer, and Contents chooses
  * the message. This is the hot path of consuming: it allocates nothing per delivery.
  */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
@@ -10,16 +10,16 @@ import { Refusal } from '../base/refusal.ts';
 import type { QueueCounters } from '../meters/queue-counters.ts';
 import type { Contents } from './contents.ts';
 import type { QueueContext } from './context.ts';
+import { CrashSuspects } from './crash-suspects.ts';
 import type { BudgetWaiter } from './delivery-budget.ts';
-import { Gate } from './gate.ts';
 import type { HolderId, Queue, QueueReplySink, ReleaseCause } from './queue.ts';
-import type { Blamed, Returning } from './returning.ts';
-import { hasRetriesOrGroups } from './returns.ts';
+import type { CountedReturns, ReleasedMessages } from './released-messages.ts';
 import type { QueueConsumer, Scheduler } from './scheduler.ts';
-import { Suspects } from './suspects.ts';
+import { DeliveryThrottle } from './throttle.ts';
+import type { QueueTimers } from './timers.ts';
 import type { Holder, Unsettled } from './unsettled.ts';
-import type { Upkeep } from './upkeep.ts';
 import type { Waiters } from './waiters.ts';
+import { hasRetriesOrGroups } from './work-settings.ts';
 
 /** Maximum number of deliveries in one dispatch. The rest follows in the next turn. */
 const DELIVERIES_PER_TURN_MAX = 4096;
@@ -28,7 +28,7 @@ export interface DispatchedQueue extends Queue {
   readonly contents: Contents;
   readonly scheduler: Scheduler;
   readonly unsettled: Unsettled;
-  readonly returning: Returning;
+  readonly released: ReleasedMessages;
   readonly waiters: Waiters;
   readonly isOpening: boolean;
   readonly readyCount: number;
@@ -41,67 +41,68 @@ export class Dispatcher implements BudgetWaiter {
   private readonly scheduler: Scheduler;
   private readonly unsettled: Unsettled;
   private readonly counters: QueueCounters;
-  private readonly upkeep: Upkeep;
+  private readonly timers: QueueTimers;
   private readonly context: QueueContext;
   /** Null unless the queue is paused, or limits its rate or its unsettled messages. */
-  gate: Gate | null = null;
+  throttle: DeliveryThrottle | null = null;
   /** Null until a worker crashes. */
-  suspects: Suspects | null = null;
+  crashSuspects: CrashSuspects | null = null;
   private isDispatching = false;
   private handOverMs = 0; // time of this dispatch; an integer, so storing it allocates nothing
 
-  constructor(queue: DispatchedQueue, upkeep: Upkeep, context: QueueContext) {
+  constructor(queue: DispatchedQueue, timers: QueueTimers, context: QueueContext) {
     this.queue = queue;
     this.contents = queue.contents;
     this.scheduler = queue.scheduler;
     this.unsettled = queue.unsettled;
     this.counters = queue.counters;
-    this.upkeep = upkeep;
+    this.timers = timers;
     this.context = context;
     this.configure();
-    if (queue.definition.epoch > 1) this.gate?.dropTokens();
+    if (queue.definition.epoch > 1) this.throttle?.dropTokens();
   }
 
   /** Call it after a change of the definition or the settings. */
   configure(): void {
     const { definition } = this.queue;
     const { settings } = this.contents;
-    if (Gate.isNeeded(definition, settings)) this.gate ??= new Gate(this.unsettled, this.upkeep, this.context.clock);
-    else this.gate = null;
-    this.gate?.configure(definition, settings);
+    if (DeliveryThrottle.isNeeded(definition, settings))
+      this.throttle ??= new DeliveryThrottle(this.unsettled, this.timers, this.context.clock);
+    else this.throttle = null;
+    this.throttle?.configure(definition, settings);
   }
 
   /**
    * Returns the messages whose return counts, while the holder still has them. In a queue with retries or groups, a
    * message that was only held has not failed. Other queues count as RabbitMQ does.
    */
-  blame(holder: Holder, cause: ReleaseCause): Blamed {
+  countedReturnsOf(holder: Holder, cause: ReleaseCause): CountedReturns {
     const { settings } = this.contents;
     if (holder.items.size === 0 || !hasRetriesOrGroups(settings)) return 'all';
-    if (cause === 'closed') this.suspects?.onClose(holder);
+    if (cause === 'closed') this.crashSuspects?.onClose(holder);
     if (cause === 'closed' || cause === 'spared') return null;
     if (settings.deliveryLimit === null) return 'all';
     if (cause === 'revoked') return holder.items.values().next().value ?? null; // the oldest delivery has timed out
-    this.suspects ??= new Suspects(this.queue, this.upkeep, this.context.clock, () => this.takeNext());
-    return this.suspects.onCrash(holder);
+    this.crashSuspects ??= new CrashSuspects(this.queue, this.timers, this.context.clock, () => this.takeNext());
+    return this.crashSuspects.onCrash(holder);
   }
 
-  /** Returns whether the gate lets a delivery pass now. Requests do not wait for a closed gate. */
+  /** Returns whether the throttle lets a delivery pass now. Requests do not wait for a closed throttle. */
   isOpenFor(isAutoAck: boolean): boolean {
-    return this.gate === null || this.gate.allows(isAutoAck);
+    return this.throttle === null || this.throttle.allows(isAutoAck);
   }
 
   /** Returns whether a consumer would get a ready message now, apart from its credit and its flow. */
   wouldServe(consumer: QueueConsumer): boolean {
     if (!this.scheduler.isActive(consumer) || consumer.unsettledCount >= consumer.unsettledMax) return false;
     if (this.waitsForOtherHolders() || !this.isOpenFor(false)) return false;
-    return this.suspects?.admits(consumer.request.description.connectionName) !== false;
+    return this.crashSuspects?.admits(consumer.request.description.connectionName) !== false;
   }
 
   tryGet(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): boolean {
-    const { lookAhead } = this.contents;
-    if (this.queue.returning.isBusy || lookAhead?.isLeading === false) return false;
-    if (this.contents.waitingCount > 0) lookAhead?.onUse(this.context.clock.monotonicMs());
+    const { boundPlanner } = this.contents;
+    if (this.queue.released.isRequeuing || boundPlanner?.mayDeliver === false) return false;
+    if (this.contents.waitingCount > 0) boundPlanner?.onUse(this.context.clock.monotonicMs());
     const heldCount = this.unsettled.holder(holder)?.items.size ?? 0;
     if (!isAutoAck && !this.unsettled.budget.allows(heldCount)) {
       const text = `${heldCount} deliveries are not acknowledged, and the queue's node has no memory for more`;
@@ -109,10 +110,10 @@ export class Dispatcher implements BudgetWaiter {
       return true;
     }
     this.dispatchAndExpire();
-    const suspects = isAutoAck ? null : this.suspects;
-    suspects?.advance();
-    const isOpen = this.isOpenFor(isAutoAck) && suspects?.admits(holder) !== false;
-    const item = !isOpen ? null : suspects === null ? this.takeNext() : suspects.take();
+    const crashSuspects = isAutoAck ? null : this.crashSuspects;
+    crashSuspects?.advance();
+    const isOpen = this.isOpenFor(isAutoAck) && crashSuspects?.admits(holder) !== false;
+    const item = !isOpen ? null : crashSuspects === null ? this.takeNext() : crashSuspects.take();
     if (item === null) {
       if (isOpen && this.contents.eviction.expectsReady) return false;
       this.counters.getEmpty++;
@@ -122,7 +123,7 @@ export class Dispatcher implements BudgetWaiter {
     const { epoch, position, isRedelivered } = item;
     const message = item.message!;
     const deliveryCount = this.contents.countsReturns ? item.deliveryCount : 0;
-    this.gate?.onDelivery();
+    this.throttle?.onDelivery();
     this.contents.eviction.expire(); // so that `ready` does not count expired messages at the head
     const ready = this.queue.readyCount;
     this.contents.meters.onDelivery(this.queue, item, this.contents.waitedMs(item));
@@ -160,55 +161,55 @@ export class Dispatcher implements BudgetWaiter {
   }
 
   private takeNext(): QueuedMessage | null {
-    const { groups, eviction, lanes, lookAhead } = this.contents;
+    const { groups, eviction, lanes, boundPlanner } = this.contents;
     if (groups !== null) return groups.take();
     const item = eviction.nextReady();
-    return item === null || lookAhead?.takes(item) === false ? null : lanes.shift();
+    return item === null || boundPlanner?.allowsDelivery(item) === false ? null : lanes.shift();
   }
 
   /**
-   * Delivers until no consumer can take more, no message is ready, the gate closes, or the limit of the turn is reached.
-   * @returns true if all ready messages were offered to the consumers. A closed gate does not keep them from expiring
+   * Delivers until no consumer can take more, no message is ready, the throttle closes, or the limit of the turn is reached.
+   * @returns true if all ready messages were offered to the consumers. A closed throttle does not keep them from expiring
    */
   dispatch(): boolean {
-    if (this.isDispatching || this.queue.isOpening || this.queue.waiters.hasGets || this.queue.returning.isBusy)
+    if (this.isDispatching || this.queue.isOpening || this.queue.waiters.hasGets || this.queue.released.isRequeuing)
       return false;
-    const { scheduler, contents, gate, suspects } = this;
-    suspects?.advance();
+    const { scheduler, contents, throttle, crashSuspects } = this;
+    crashSuspects?.advance();
     if (this.waitsForOtherHolders()) return true;
-    const { lookAhead } = contents;
-    if (lookAhead !== null && contents.lanes.count > 0 && !lookAhead.isLeading) return false;
+    const { boundPlanner } = contents;
+    if (boundPlanner !== null && contents.lanes.count > 0 && !boundPlanner.mayDeliver) return false;
     this.isDispatching = true; // a sink may call this queue again
     let count = 0;
     for (; count < DELIVERIES_PER_TURN_MAX; count++) {
       if (contents.lanes.count === 0) break; // checked first, because `peek` changes the order of consumers
-      const consumer = gate === null ? scheduler.peek() : this.admitted(gate);
+      const consumer = throttle === null ? scheduler.peek() : this.admitted(throttle);
       if (consumer === null) break;
       if (!this.unsettled.budget.allows(consumer.unsettledCount)) {
         this.limit(consumer);
         continue;
       }
-      if (suspects?.admits(consumer.request.description.connectionName) === false) {
-        suspects.pause(consumer);
+      if (crashSuspects?.admits(consumer.request.description.connectionName) === false) {
+        crashSuspects.pause(consumer);
         continue;
       }
-      const item = suspects === null ? this.takeNext() : suspects.take();
+      const item = crashSuspects === null ? this.takeNext() : crashSuspects.take();
       if (item === null) break;
-      gate?.onDelivery();
+      throttle?.onDelivery();
       this.deliver(consumer, item);
     }
     this.isDispatching = false;
     this.handOverMs = 0;
     if (count === DELIVERIES_PER_TURN_MAX) this.queue.wake();
-    return count < DELIVERIES_PER_TURN_MAX && lookAhead?.isHoldingBack !== true;
+    return count < DELIVERIES_PER_TURN_MAX && boundPlanner?.isHoldingBack !== true;
   }
 
-  /** Returns the next consumer if the gate lets a delivery to it pass, otherwise null. */
-  private admitted(gate: Gate): QueueConsumer | null {
+  /** Returns the next consumer if the throttle lets a delivery to it pass, otherwise null. */
+  private admitted(throttle: DeliveryThrottle): QueueConsumer | null {
     const { scheduler } = this;
-    if (!gate.isFull) return scheduler.isAnyFree && gate.allows(false) ? scheduler.peek() : null;
+    if (!throttle.isFull) return scheduler.isAnyFree && throttle.allows(false) ? scheduler.peek() : null;
     const consumer = scheduler.nextAutoAck();
-    return consumer !== null && gate.allows(true) ? scheduler.moveToEnd(consumer) : null;
+    return consumer !== null && throttle.allows(true) ? scheduler.moveToEnd(consumer) : null;
   }
 
   private limit(consumer: QueueConsumer): void {
@@ -257,11 +258,11 @@ export class Dispatcher implements BudgetWaiter {
   }
 
   hold(holder: Holder, item: QueuedMessage, isAutoAck: boolean): void {
-    if (isAutoAck) holder.keptCount++;
+    if (isAutoAck) holder.autoAckCount++;
     if (!this.isDispatching || this.handOverMs === 0) this.handOverMs = Math.ceil(this.context.clock.monotonicMs());
-    if (holder.timeoutMs > 0) this.upkeep.watchTimeout(this.handOverMs + holder.timeoutMs);
+    if (holder.timeoutMs > 0) this.timers.watchTimeout(this.handOverMs + holder.timeoutMs);
     this.unsettled.add(holder, item, this.handOverMs);
-    this.suspects?.onDelivery(holder, item);
+    this.crashSuspects?.onDelivery(holder, item);
     const isOver = this.unsettled.memoryBytes > this.context.limits.windowBytesMax;
     if (isOver) this.unsettled.forgetWhenStored(holder, item);
   }

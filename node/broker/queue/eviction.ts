@@ -17,11 +17,11 @@ import { deadLettersRefused } from './arguments.ts';
 import type { Contents } from './contents.ts';
 import type { ContentsOwner } from './contents-owner.ts';
 import type { DeadLetters } from './context.ts';
+import type { DuplicatePublishes } from './duplicate-publishes.ts';
 import { LengthLimits } from './length-limits.ts';
 import { type EffectivePolicy, PublishOutcome } from './queue.ts';
 import type { ReadyLane } from './ready-lane.ts';
 import type { ReadyLanes } from './ready-lanes.ts';
-import type { Repeats } from './repeats.ts';
 
 /** Maximum number of messages that one call evicts. The rest follows in the next turn. */
 const DEATHS_PER_TURN_MAX = 4096;
@@ -98,7 +98,7 @@ export class Eviction {
   private evict(item: QueuedMessage, reason: 'maxlen' | 'expired'): void {
     if (reason === 'maxlen') this.queue.counters.dropped++;
     else this.queue.counters.expired++;
-    this.contents.lookAhead?.onEvicted();
+    this.contents.boundPlanner?.onEvicted();
     this.contents.die(item, reason);
   }
 
@@ -106,16 +106,16 @@ export class Eviction {
 
   /** Returns whether one more message would exceed a limit, even after deliveries and expiry. */
   wouldOverflow(bodyBytes: number): boolean {
-    const count = 1 + (this.contents.uncommitted?.count ?? 0);
-    const bytes = bodyBytes + (this.contents.uncommitted?.bytes ?? 0);
+    const count = 1 + (this.contents.readyAfterCommit?.count ?? 0);
+    const bytes = bodyBytes + (this.contents.readyAfterCommit?.bytes ?? 0);
     if (!this.isOverLimits(count, bytes)) return false;
     this.makeRoom(this.contents.readyEnd);
     return this.isOverLimits(count, bytes);
   }
 
-  refuse(message: Message, repeats: Repeats | null): PublishOutcome {
+  refuse(message: Message, duplicates: DuplicatePublishes | null): PublishOutcome {
     this.queue.counters.dropped++;
-    if (deadLettersRefused(this.contents.settings) && repeats?.wasRefused(message) !== true) {
+    if (deadLettersRefused(this.contents.settings) && duplicates?.wasRefused(message) !== true) {
       this.contents.meters.onDeath(this.queue, message, 0, 'maxlen', true);
       this.deadLetters.publish(this.queue, message, 'maxlen', message.isRepeated, null, 0);
     } else this.contents.meters.onDrop(this.queue, 'refused', 1);
@@ -151,7 +151,7 @@ export class Eviction {
 
   /** Applies drop-head after a requeue. As in RabbitMQ, this happens before consumers are served. */
   limitReturned(): void {
-    if (this.limits.isSet && this.contents.settings.overflow === 'drop-head' && this.contents.returns.limitsReturned)
+    if (this.limits.isSet && this.contents.settings.overflow === 'drop-head' && this.contents.typeRules.limitsReturned)
       this.dropOverLimits();
   }
 
@@ -181,7 +181,7 @@ export class Eviction {
 
   /** Returns whether the first message of a lane was stored with a due time that has not come yet. */
   private isDelayed(item: QueuedMessage): boolean {
-    return item.dueAtMs !== 0 && this.contents.returner.isStillDelayed(item);
+    return item.dueAtMs !== 0 && this.contents.requeuer.isStillDelayed(item);
   }
 
   /** Returns whether a delayed message must wait at the head of its lane, because far too many are set aside. */
@@ -195,21 +195,21 @@ export class Eviction {
   }
 
   /** True if the lanes have messages, but none may be delivered because too many are set aside. */
-  get isHeldAside(): boolean {
+  get isStoppedBySetAside(): boolean {
     return this.contents.aside?.isFull === true && this.lanes.count > 0 && this.passingLane() === null;
   }
 
   /** True if a message may become deliverable without a settle: after a read, a commit, or in a later turn. */
   get expectsReady(): boolean {
     const { groups } = this.contents;
-    return (this.lanes.count > 0 && !this.isHeldAside) || groups?.expectsOffer === true;
+    return (this.lanes.count > 0 && !this.isStoppedBySetAside) || groups?.expectsOffer === true;
   }
 
   // Expiry (behaviour 129)
 
   /**
    * Returns the next message to deliver, after removing expired and delayed ones before it. `lanes.shift` takes it.
-   * @returns null if no message is ready, the next one is not in memory, or `isHeldAside` is true
+   * @returns null if no message is ready, the next one is not in memory, or `isStoppedBySetAside` is true
    */
   nextReady(): QueuedMessage | null {
     return this.hasDeadlines || this.contents.aside !== null ? this.skipToReady() : this.lanes.peek();
@@ -273,16 +273,16 @@ export class Eviction {
    * that never left. The queue is woken when that ends.
    */
   private get mayDie(): boolean {
-    const { settings, dying, lookAhead } = this.contents;
+    const { settings, pendingDeadLetters, boundPlanner } = this.contents;
     if (settings.deadLetterExchange === null) return true;
-    return !(dying.isFull || dying.isCommitFull) && lookAhead?.isLeading !== false;
+    return !(pendingDeadLetters.isFull || pendingDeadLetters.isCommitFull) && boundPlanner?.mayDeliver !== false;
   }
 
   /** True if each publish would cause a dead letter while too many are in flight. */
-  get isHeldForDeaths(): boolean {
+  get mustPauseForDeadLetters(): boolean {
     const { overflow, deadLetterExchange } = this.contents.settings;
     if (!this.limits.isSet || deadLetterExchange === null) return false;
-    if (overflow === 'reject-publish-dlx') return this.contents.dying.flow?.isOpen === false;
-    return overflow === 'drop-head' && this.contents.dying.isFull && this.isOverLimits();
+    if (overflow === 'reject-publish-dlx') return this.contents.pendingDeadLetters.flow?.isOpen === false;
+    return overflow === 'drop-head' && this.contents.pendingDeadLetters.isFull && this.isOverLimits();
   }
 }

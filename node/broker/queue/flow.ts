@@ -18,7 +18,7 @@ const RATE_WINDOW_MIN_MS = 20;
 const DRAIN_WITHIN_MS = 250;
 const CATCH_UP_WITHIN_MS = 1000;
 /** Shares of the window at which publishers are paused and resumed if the consumers are fast. */
-const HOLD_SHARE = 1 / 4;
+const PAUSE_SHARE = 1 / 4;
 const OPEN_SHARE = 1 / 8;
 /** Interval at which a full queue is checked again, so that it also opens without other activity. */
 export const FULL_CHECK_MS = 100;
@@ -27,7 +27,7 @@ type Fullness = 'open' | 'disk' | 'consumers' | 'deaths';
 
 export class QueueFlow {
   private readonly limits: QueueMemoryLimits;
-  private readonly held = new LazySet<PublishSink>();
+  private readonly paused = new LazySet<PublishSink>();
   private fullness: Fullness = 'open';
   private drainedBytes = 0;
   private drainedSinceMs = 0;
@@ -40,12 +40,12 @@ export class QueueFlow {
   }
 
   /** True while the window may be exceeded because consumers are about to empty it. */
-  get isHeldForConsumers(): boolean {
+  get isPausedForConsumers(): boolean {
     return this.fullness === 'consumers';
   }
 
   /** True while publishers are paused only because too many dead letters are in flight. */
-  get isHeldForDeaths(): boolean {
+  get isPausedForDeadLetters(): boolean {
     return this.fullness === 'deaths';
   }
 
@@ -56,8 +56,8 @@ export class QueueFlow {
 
   /** Pauses a sink that has published to the full queue, unless it is already paused. */
   pausePublisher(queue: Queue, sink: PublishSink): void {
-    if (this.held.has(sink)) return;
-    this.held.add(sink);
+    if (this.paused.has(sink)) return;
+    this.paused.add(sink);
     sink.onFlow(queue, false);
   }
 
@@ -66,7 +66,7 @@ export class QueueFlow {
    * @param unwrittenBytes the store's unwritten bytes, or 0 if none of them belong to this queue
    * @param memoryBytes the size of the ready messages in memory
    * @param readyBytes the size of all ready messages, including those on disk
-   * @param isDying true if every publish causes a dead letter and too many are in flight
+   * @param hasTooManyDeadLetters true if every publish causes a dead letter and too many are in flight
    */
   evaluate(
     queue: Queue,
@@ -74,19 +74,19 @@ export class QueueFlow {
     unwrittenBytes: number,
     memoryBytes: number,
     readyBytes: number,
-    isDying: boolean,
+    hasTooManyDeadLetters: boolean,
   ): void {
     this.measure(nowMs);
     this.fullness = this.decide(nowMs, unwrittenBytes, memoryBytes, readyBytes);
-    if (this.fullness === 'open' && isDying) this.fullness = 'deaths';
+    if (this.fullness === 'open' && hasTooManyDeadLetters) this.fullness = 'deaths';
     this.isFull = this.fullness !== 'open';
-    if (!this.isFull && this.held.size > 0) this.letGo(queue);
+    if (!this.isFull && this.paused.size > 0) this.resumeAll(queue);
   }
 
   /** Resumes all publishers. */
-  letGo(queue: Queue): void {
-    const sinks = [...this.held.values()];
-    this.held.clear();
+  resumeAll(queue: Queue): void {
+    const sinks = [...this.paused.values()];
+    this.paused.clear();
     this.isFull = false;
     this.fullness = 'open';
     for (const sink of sinks) sink.onFlow(queue, true);
@@ -104,7 +104,7 @@ export class QueueFlow {
       if (isWaiting) return 'disk';
     }
     if (unwrittenBytes > unwrittenBytesMax) return 'disk';
-    if (memoryBytes > windowBytesMax * HOLD_SHARE && isQuick) return 'consumers';
+    if (memoryBytes > windowBytesMax * PAUSE_SHARE && isQuick) return 'consumers';
     return memoryBytes > windowBytesMax + unwrittenBytesMax ? 'disk' : 'open';
   }
 

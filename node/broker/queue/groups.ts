@@ -13,14 +13,14 @@ import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { LogBarrier, QueueLog } from '../../../storage/messages/message-store.ts';
 import { Blocked, type BlockedOwner, Group } from './blocked.ts';
+import type { BoundPlanner } from './bound-planner.ts';
 import type { ContentsOwner } from './contents-owner.ts';
 import { GroupKey, NO_KEY } from './group-key.ts';
 import type { InTransit } from './in-transit.ts';
-import type { LookAhead } from './look-ahead.ts';
 import type { WorkStatus } from './queue.ts';
+import { isUncommitted } from './ready-after-commit.ts';
 import { Regrouping } from './regrouping.ts';
 import type { SetAside } from './set-aside.ts';
-import { isUncommitted } from './uncommitted.ts';
 import type { Unsettled } from './unsettled.ts';
 import type { GroupSettings } from './work-settings.ts';
 
@@ -43,7 +43,7 @@ export interface GroupsOwner extends BlockedOwner {
   readonly inTransit: InTransit;
   readonly isCopying: boolean;
   readonly eviction: { nextReady(): QueuedMessage | null };
-  readonly lookAhead: Pick<LookAhead, 'takes'> | null;
+  readonly boundPlanner: Pick<BoundPlanner, 'allowsDelivery'> | null;
   /** Called when the queue has no groups any more, and all blocked messages are back in their lanes. */
   onGroupsEnded(): void;
 }
@@ -69,7 +69,7 @@ export class Groups implements LogBarrier {
   private lastToken = 0;
   /** The barrier that ends the step `committing`. 0 until it is requested. */
   private openingToken = 0;
-  private isPatient = false;
+  private allowsDelay = false;
   /** Groups that may have both a free slot and a blocked message. */
   private listed = new RingQueue<Group>();
   private movesLeft = MOVES_PER_TURN_MAX;
@@ -112,7 +112,7 @@ export class Groups implements LogBarrier {
     for (; this.movesLeft > 0; this.movesLeft--) {
       this.offerSlots();
       const item = this.contents.eviction.nextReady();
-      if (item === null || this.contents.lookAhead?.takes(item) === false) return null;
+      if (item === null || this.contents.boundPlanner?.allowsDelivery(item) === false) return null;
       if (item.isPersistent && isUncommitted(item)) {
         this.uncommittedPosition = item.position;
         return null;
@@ -306,15 +306,16 @@ export class Groups implements LogBarrier {
   /** Requests one commit for the removals of this turn. It may be delayed as usual unless a message waits for it. */
   endTurn(): void {
     if (this.movesLeft <= 0) this.queue.wake();
-    const isPatient = this.blocked.count === 0;
-    if (this.ended.length > 0 || (this.isPatient && !isPatient && this.committing.size > 0)) this.commit(isPatient);
+    const allowsDelay = this.blocked.count === 0;
+    if (this.ended.length > 0 || (this.allowsDelay && !allowsDelay && this.committing.size > 0))
+      this.commit(allowsDelay);
   }
 
-  private commit(isPatient: boolean): void {
+  private commit(allowsDelay: boolean): void {
     this.committing.set(++this.lastToken, this.ended);
     this.ended = [];
-    this.isPatient = isPatient;
-    this.contents.log.barrier(this, this.lastToken, isPatient);
+    this.allowsDelay = allowsDelay;
+    this.contents.log.barrier(this, this.lastToken, allowsDelay);
   }
 
   /** Cold path. */

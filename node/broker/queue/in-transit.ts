@@ -1,6 +1,6 @@
 /**
  * The messages that have left their lane, and that the queue keeps until they have arrived somewhere else: dead letters
- * (`Dying`), and messages whose content is read for a copy (`Revivals`). They count as unsettled.
+ * (`PendingDeadLetters`), and messages whose content is read for a copy (`PendingCopies`). They count as unsettled.
  *
  * This class also keeps the annotations that a consumer has given them, until their content is used.
  */

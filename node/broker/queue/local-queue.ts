@@ -1,5 +1,5 @@
 /**
- * A classic or quorum queue that this node leads. The two types differ only in their ReturnRule.
+ * A classic or quorum queue that this node leads. The two types differ only in their QueueTypeRules.
  *
  * This class handles the calls of clients (Queue) and of the topology (LiveQueue). Contents stores the messages,
  * Dispatcher delivers them, and Unsettled keeps them until they are settled. The queue has no timer and knows no
@@ -20,6 +20,7 @@ import type { LogBarrier } from '../../../storage/messages/message-store.ts';
 import { Refusal } from '../base/refusal.ts';
 import { QueueCounters } from '../meters/queue-counters.ts';
 import { effectiveSettings, type QueueSettings } from './arguments.ts';
+import { BoundPlanner } from './bound-planner.ts';
 import { type BrowseRequest, Browser } from './browser.ts';
 import { ConsumerCapacity } from './capacity.ts';
 import { ackTimeoutOf } from './consumer-arguments.ts';
@@ -32,7 +33,6 @@ import { DeliveryBudget } from './delivery-budget.ts';
 import { Dispatcher } from './dispatcher.ts';
 import { Lifetime, type LifetimeQueue } from './lifetime.ts';
 import type { LedQueue } from './live-queue.ts';
-import { LookAhead } from './look-ahead.ts';
 import {
   type ConsumerSink,
   type ConsumerStatus,
@@ -51,14 +51,14 @@ import {
   type SubscribeRequest,
 } from './queue.ts';
 import { consumersOf, type QueueParts, statusOf } from './queue-status.ts';
-import { RETURNS_PER_TURN_MAX, Returning } from './returning.ts';
-import type { ReturnRule } from './returns.ts';
+import { RETURNS_PER_TURN_MAX, ReleasedMessages } from './released-messages.ts';
 import { QueueConsumer, Scheduler } from './scheduler.ts';
+import { QueueTimers, type TimedQueue } from './timers.ts';
+import type { QueueTypeRules } from './type-rules.ts';
 import { type Holder, Unsettled } from './unsettled.ts';
-import { Upkeep, type UpkeepQueue } from './upkeep.ts';
 import { type GetQueue, Waiters } from './waiters.ts';
 
-export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, UpkeepQueue, GetQueue, QueueParts {
+export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, TimedQueue, GetQueue, QueueParts {
   readonly id: number;
   readonly isLed = true;
   definition: QueueDefinition;
@@ -70,7 +70,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Upkee
   deadlineAtMs = Number.POSITIVE_INFINITY;
 
   /** Null unless the queue is replicated. */
-  readonly lookAhead: LookAhead | null;
+  readonly boundPlanner: BoundPlanner | null;
   readonly contents: Contents;
   readonly unsettled: Unsettled;
   readonly scheduler: Scheduler;
@@ -87,34 +87,35 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Upkee
    *   retired   the queue becomes replicated, and `successor` replaces this object. This state is final
    */
   private state: 'opening' | 'serving' | 'retired' = 'serving';
-  private readonly upkeep: Upkeep;
+  private readonly timers: QueueTimers;
   readonly waiters: Waiters;
-  readonly returning = new Returning();
+  readonly released = new ReleasedMessages();
   private readonly capacity = new ConsumerCapacity();
   private readonly context: QueueContext;
-  private readonly returns: ReturnRule;
+  private readonly typeRules: QueueTypeRules;
   readonly dispatcher: Dispatcher;
   /** Created when an operator first looks at the messages. */
   private browser: Browser | null = null;
   /** Created for the first question. */
   private creditQuestions: CreditQuestions | null = null;
 
-  constructor(definition: QueueDefinition, policy: EffectivePolicy, context: QueueContext, returns: ReturnRule) {
+  constructor(definition: QueueDefinition, policy: EffectivePolicy, context: QueueContext, typeRules: QueueTypeRules) {
     this.id = definition.id;
     this.definition = definition;
     this.context = context;
-    this.returns = returns;
+    this.typeRules = typeRules;
     // The user of an internal queue has its own limits, and may need all messages at once.
     this.unsettled = new Unsettled(isInternalQueue(definition) ? new DeliveryBudget() : context.deliveries);
-    const { permit, cluster, clock } = context;
-    this.lookAhead = permit === undefined ? null : new LookAhead(this, permit, cluster, clock.monotonicMs());
-    this.contents = new Contents(this, definition, policy, context, returns, this.lookAhead);
+    const { deliveryBound, cluster, clock } = context;
+    this.boundPlanner =
+      deliveryBound === undefined ? null : new BoundPlanner(this, deliveryBound, cluster, clock.monotonicMs());
+    this.contents = new Contents(this, definition, policy, context, typeRules, this.boundPlanner);
     this.scheduler = new Scheduler(this.contents.settings.isSingleActive);
     this.scheduler.setReplacesActive(this.settings.behaviour.replacesActive);
     this.lifetime = new Lifetime(this, context);
-    this.upkeep = new Upkeep(this, context.deadlines);
+    this.timers = new QueueTimers(this, context.deadlines);
     this.waiters = new Waiters(this, context.deadlines);
-    this.dispatcher = new Dispatcher(this, this.upkeep, context);
+    this.dispatcher = new Dispatcher(this, this.timers, context);
   }
 
   get settings(): QueueSettings {
@@ -172,13 +173,13 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Upkee
     this.isDeleted = true;
     this.contents.meters.onDrop(this, this.lifetime.dropName, this.contents.waitingCount + this.unsettled.count);
     this.contents.meters.onQueueEnd(this);
-    this.upkeep.stop();
+    this.timers.stop();
     this.browser?.end();
     this.waiters.endAll('gone');
     this.contents.remove();
     this.unsettled.budget.forget(this.dispatcher);
     this.unsettled.clear();
-    this.returning.clear();
+    this.released.clear();
     for (const consumer of [...this.scheduler.all()]) {
       this.scheduler.remove(consumer.request.holder);
       consumer.sink.onCancelled(consumer.request.holder, 'queue-deleted');
@@ -194,11 +195,11 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Upkee
   }
 
   get mayDeliver(): boolean {
-    return this.lookAhead?.isLeading ?? true;
+    return this.boundPlanner?.mayDeliver ?? true;
   }
 
   probe(barrier: LogBarrier): void {
-    this.lookAhead?.probe(barrier);
+    this.boundPlanner?.probe(barrier);
   }
 
   /** Accepts messages and consumers, but delivers nothing until `startServing`. Call it before `start`. */
@@ -236,7 +237,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Upkee
       this.stopLeading();
       done();
     };
-    if (this.returning.isBusy) this.returnSome(Number.POSITIVE_INFINITY);
+    if (this.released.isRequeuing) this.returnSome(Number.POSITIVE_INFINITY);
     carryTransient(this.contents, this.unsettled, carry, end);
   }
 
@@ -245,13 +246,13 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Upkee
     if (this.isDeleted) return;
     this.isDeleted = true;
     this.contents.meters.onQueueEnd(this);
-    this.upkeep.stop();
+    this.timers.stop();
     this.browser?.end();
     this.waiters.stopLeading();
     this.contents.stopLeading();
     this.unsettled.budget.forget(this.dispatcher);
     this.unsettled.clear();
-    this.returning.clear();
+    this.released.clear();
   }
 
   // Publishing and consuming
@@ -277,7 +278,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Upkee
       sink.onQueueReply(this, token, { type: 'refused', refusal });
       return;
     }
-    const implicitPrefetch = isInternalQueue(this.definition) ? 0 : this.returns.implicitPrefetch;
+    const implicitPrefetch = isInternalQueue(this.definition) ? 0 : this.typeRules.implicitPrefetch;
     const subscription = new QueueConsumer(request, consumer, implicitPrefetch);
     subscription.hadCreditAtMs = this.context.clock.monotonicMs();
     if (!request.isAutoAck) this.unsettled.open(request.holder, subscription, ackTimeoutOf(request, this.settings));
@@ -295,7 +296,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Upkee
     const consumer = this.scheduler.remove(holder);
     if (consumer !== null) {
       this.unsettled.endSubscription(holder);
-      this.lookAhead?.onUse(this.context.clock.monotonicMs());
+      this.boundPlanner?.onUse(this.context.clock.monotonicMs());
       this.afterConsumer();
     }
     this.lifetime.whenSettled(sink, () => sink.onQueueReply(this, token, { type: 'cancelled' }));
@@ -311,8 +312,8 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Upkee
   setCredit(holder: HolderId, limit: number, question: CreditQuestion | null): void {
     const consumer = this.scheduler.get(holder);
     if (consumer === null) return;
-    if (question !== null) this.creditQuestions ??= new CreditQuestions(this, this.dispatcher, this.upkeep);
-    if (question?.until !== undefined) consumer.limitImplicitly(this.returns.implicitPrefetch);
+    if (question !== null) this.creditQuestions ??= new CreditQuestions(this, this.dispatcher, this.timers);
+    if (question?.until !== undefined) consumer.limitImplicitly(this.typeRules.implicitPrefetch);
     this.creditQuestions?.set(consumer, question);
     if (consumer.credit && limit <= consumer.deliveredCount) consumer.hadCreditAtMs = this.context.clock.monotonicMs();
     if (this.scheduler.setLimit(consumer, limit) || question !== null) this.wake();
@@ -358,19 +359,19 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Upkee
     } else if (held.sink !== null && held.items.size === 0) {
       this.unsettled.close(held); // its subscription has ended
     }
-    if (held.keptCount > 0) held.keptCount--;
+    if (held.autoAckCount > 0) held.autoAckCount--;
     else if (outcome === SettleOutcome.accept) this.counters.ack++;
     if (outcome === SettleOutcome.accept) {
       if (held.isMover) this.contents.finishMoved(item);
       else this.contents.finish(item);
     } else if (outcome === SettleOutcome.reject) {
-      this.contents.returner.reject(item, consumer?.request ?? null, change);
+      this.contents.requeuer.reject(item, consumer?.request ?? null, change);
     } else {
       const cause = outcome === SettleOutcome.requeue ? 'requeued' : 'restored';
       const isLost = outcome === SettleOutcome.lost;
       if (held.sink === null && !isLost) item.isRedelivered = true; // also after an operator's get
       if (isLost || outcome === SettleOutcome.unsent) this.contents.lanes.requeue(item);
-      else this.contents.returner.giveBack(item, consumer?.request ?? null, cause, change);
+      else this.contents.requeuer.giveBack(item, consumer?.request ?? null, cause, change);
       this.contents.eviction.limitReturned();
     }
   }
@@ -383,8 +384,8 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Upkee
     const held = this.unsettled.holder(holder);
     if (held !== null) {
       held.consumer = null;
-      const blamed = this.dispatcher.blame(held, cause);
-      this.returning.add(this.unsettled.end(held), consumer?.request ?? null, cause, blamed);
+      const counted = this.dispatcher.countedReturnsOf(held, cause);
+      this.released.add(this.unsettled.end(held), consumer?.request ?? null, cause, counted);
       this.returnSome(RETURNS_PER_TURN_MAX);
     }
     if (consumer !== null) this.afterConsumer();
@@ -392,9 +393,9 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Upkee
 
   /** Requeues up to `countMax` messages of released holders at their original positions. */
   private returnSome(countMax: number): void {
-    const isAll = this.returning.step(countMax, (item, by, cause) => {
+    const isAll = this.released.step(countMax, (item, by, cause) => {
       this.unsettled.exit(item);
-      this.contents.returner.giveBack(item, by, cause);
+      this.contents.requeuer.giveBack(item, by, cause);
     });
     if (isAll) this.contents.eviction.limitReturned();
     this.wake();
@@ -402,8 +403,8 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Upkee
 
   /** Requeues all messages of a holder. This takes several turns if there are many. */
   giveBackAll(held: Holder): void {
-    const blamed = this.dispatcher.blame(held, 'revoked');
-    this.returning.add(this.unsettled.takeAll(held), held.consumer?.request ?? null, 'revoked', blamed);
+    const counted = this.dispatcher.countedReturnsOf(held, 'revoked');
+    this.released.add(this.unsettled.takeAll(held), held.consumer?.request ?? null, 'revoked', counted);
     this.returnSome(RETURNS_PER_TURN_MAX);
     if (held.consumer !== null) this.scheduler.update(held.consumer);
   }
@@ -421,26 +422,26 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Upkee
     if (this.isDeleted || this.isOpening) return;
     const { contents } = this;
     contents.timeMs = this.context.messageTime.nowMs();
-    if (this.returning.isBusy) this.returnSome(RETURNS_PER_TURN_MAX);
+    if (this.released.isRequeuing) this.returnSome(RETURNS_PER_TURN_MAX);
     if (contents.delayed?.advance(contents.timeMs) === true) this.wake();
-    contents.groups?.beginTurn(this.unsettled, this.returning.isBusy);
+    contents.groups?.beginTurn(this.unsettled, this.released.isRequeuing);
     this.waiters.serveGets();
     if (this.dispatch()) contents.eviction.offered();
     contents.endTurn();
     this.browser?.step();
     const nowMs = this.context.clock.monotonicMs();
-    if (this.lookAhead !== null) this.upkeep.wakeAt(this.lookAhead.plan(nowMs));
+    if (this.boundPlanner !== null) this.timers.wakeAt(this.boundPlanner.plan(nowMs));
     this.creditQuestions?.answer(nowMs);
     const isFree = this.scheduler.isAnyFree;
     contents.balanceMemory(nowMs, isFree || this.waiters.hasGets, this.scheduler.count > 0);
     this.capacity.sample(nowMs, isFree);
     this.lastActiveMs = nowMs;
-    this.upkeep.setDeadline(nowMs, contents.timeMs);
+    this.timers.setDeadline(nowMs, contents.timeMs);
   }
 
   advance(monotonicMs: number): void {
     if (this.isDeleted || this.isOpening) return;
-    this.upkeep.advance(monotonicMs);
+    this.timers.advance(monotonicMs);
     this.lifetime.advance(monotonicMs, this.settings.expiresMs, this.definition.isAutoDelete);
     this.wake();
   }
@@ -477,7 +478,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Upkee
   purge(sink: QueueReplySink, token: number): void {
     if (this.isGone(sink, token)) return;
     if (this.mustWait && this.askAgain(sink, token, () => this.purge(sink, token))) return;
-    if (this.returning.isBusy) this.returnSome(Number.POSITIVE_INFINITY);
+    if (this.released.isRequeuing) this.returnSome(Number.POSITIVE_INFINITY);
     this.dispatcher.dispatchAndExpire();
     this.answerPurge(this.contents.purge(), sink, token);
   }
@@ -498,7 +499,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Upkee
   remove(conditions: RemoveConditions, sink: QueueReplySink, token: number): void {
     if (this.isGone(sink, token)) return;
     if (this.mustWait && this.askAgain(sink, token, () => this.remove(conditions, sink, token))) return;
-    if (this.returning.isBusy) this.returnSome(Number.POSITIVE_INFINITY);
+    if (this.released.isRequeuing) this.returnSome(Number.POSITIVE_INFINITY);
     this.dispatcher.dispatchAndExpire();
     this.lifetime.remove(conditions, sink, token, this.scheduler.count > 0, this.contents.waitingCount);
   }

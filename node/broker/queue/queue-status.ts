@@ -38,8 +38,8 @@ export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number
   const { totals } = contents.lanes;
   const isIdle = nowMs - queue.lastActiveMs >= IDLE_AFTER_MS;
   const state = contents.flow.isFull ? 'flow' : isIdle ? 'idle' : 'running';
-  const requeueLoop = contents.returner.requeueLoop(messageTimeMs);
-  const deadLettersWaitFor = contents.dying.flow?.waitsFor;
+  const requeueLoop = contents.requeuer.requeueLoop(messageTimeMs);
+  const deadLettersWaitFor = contents.pendingDeadLetters.flow?.waitsFor;
   const work = workOf(queue, wallMs - messageTimeMs);
   return {
     ready: contents.waitingCount - (work?.delayed ?? 0),
@@ -66,12 +66,12 @@ export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number
 
 /** @param toUnixMs what to add to a `MessageTime` to get Unix time */
 function workOf(
-  { contents, unsettled, dispatcher: { gate, suspects } }: QueueParts,
+  { contents, unsettled, dispatcher: { throttle, crashSuspects } }: QueueParts,
   toUnixMs: number,
 ): WorkStatus | null {
   const { settings, aside, delayed, groups, eviction } = contents;
-  if (settings.retry === null && aside === null && groups === null && gate === null) return null;
-  const heldBy = groups?.isRegrouping === true ? 'regrouping' : eviction.isHeldAside ? 'set-aside' : null;
+  if (settings.retry === null && aside === null && groups === null && throttle === null) return null;
+  const heldBy = groups?.isRegrouping === true ? 'regrouping' : eviction.isStoppedBySetAside ? 'set-aside' : null;
   const hasReady = contents.lanes.count > 0;
   const asideLimit = aside?.limitStatus();
   const span = delayed?.span ?? null;
@@ -83,7 +83,7 @@ function workOf(
     lastDelayedAtMs: span && span.lastMs + toUnixMs,
     ...groups?.status(unsettled),
     ...(asideLimit && { asideLimit }),
-    heldBy: gate?.heldBy(hasReady) ?? heldBy ?? (hasReady && suspects?.isHolding === true ? 'crashes' : null),
+    heldBy: throttle?.heldBy(hasReady) ?? heldBy ?? (hasReady && crashSuspects?.isHolding === true ? 'crashes' : null),
   };
 }
 

@@ -198,7 +198,7 @@ export interface QueueReplySink {
   /** True if the caller has lost its link and will ask again. Its waiting requests are then dropped. */
   readonly isAway?: boolean;
   /** True if no client waits for the answer. A barrier then does not end the delay of a replicated commit. */
-  readonly isPatient?: boolean;
+  readonly allowsDelay?: boolean;
   onQueueReply(queue: Queue, token: number, reply: QueueReply): void;
 }
 

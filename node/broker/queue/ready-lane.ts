@@ -14,8 +14,8 @@ import type { QueueLog, RecoveredLane } from '../../../storage/messages/message-
 import { Gap } from './gap.ts';
 import { byPosition, listFrom, ownIn, removeFrom } from './ordered-ring.ts';
 import { PositionMap } from './position-map.ts';
-import { ReturnedItems } from './returned-items.ts';
-import { ReturnedPaging } from './returned-paging.ts';
+import { RequeuedMessages } from './requeued-messages.ts';
+import { RequeuedPaging } from './requeued-paging.ts';
 import { type ContentWaiter, WaitingForContent } from './waiting-for-content.ts';
 
 const FETCH_COUNT_MAX = 256;
@@ -53,9 +53,9 @@ interface Range {
 export class ReadyLane {
   readonly lane: number;
   private readonly totals: LaneTotals;
-  readonly requeued = new ReturnedItems();
+  readonly requeued = new RequeuedMessages();
   /** Null until it is needed. */
-  private requeuedPaging: ReturnedPaging | null = null;
+  private requeuedPaging: RequeuedPaging | null = null;
   private head = new RingQueue<QueuedMessage>();
   /** Messages from this position on were never delivered, not even before a restart. */
   handedOutBelow = 0;
@@ -216,7 +216,7 @@ export class ReadyLane {
   }
 
   /** Starts the most urgent read, unless one is running. */
-  pump(log: QueueLog, headBytesMax: number, countMax: number): void {
+  startReads(log: QueueLog, headBytesMax: number, countMax: number): void {
     if (this.purpose !== 'none') return;
     const { waiting, gap } = this;
     if (gap.hasExclusions) gap.forgetBelow(this.firstPosition);
@@ -316,7 +316,7 @@ export class ReadyLane {
     const until = Math.min(bytes, LEAVING_BYTES_MAX);
     this.giveTail(log, until);
     if (this.leavingBytes >= until || this.requeued.length === 0) return true;
-    this.requeuedPaging ??= new ReturnedPaging(this.requeued, this.drop);
+    this.requeuedPaging ??= new RequeuedPaging(this.requeued, this.drop);
     return this.requeuedPaging.page(log, until - this.leavingBytes, headBytesMax / 2);
   }
 

@@ -54,7 +54,7 @@ export class ReadyLanes {
   private turn = 0;
   /** The index of the lane whose message was peeked last. */
   private peeked = 0;
-  /** Bytes that were in memory when `relieve` could not page out any more. */
+  /** Bytes that were in memory when `pageOut` could not page out any more. */
   private stuckBytes = 0;
 
   constructor(windowBytesMax: number, isQuorum = false) {
@@ -171,12 +171,12 @@ export class ReadyLanes {
   }
 
   /** Starts the reads that the lanes need. @param isWanted a client waits for messages */
-  pump(log: QueueLog, nowMs: number, isWanted: boolean): void {
+  startReads(log: QueueLog, nowMs: number, isWanted: boolean): void {
     if (isWanted) this.allowFirstRead();
     if (nowMs < this.noReadBeforeMs) return;
     const headBytesMax = this.headBytesMax();
     const count = isWanted ? READ_COUNT_WANTED : READ_COUNT_IDLE;
-    for (let i = 0; i < this.lanes.length; i++) this.lanes[i]!.pump(log, headBytesMax, count);
+    for (let i = 0; i < this.lanes.length; i++) this.lanes[i]!.startReads(log, headBytesMax, count);
   }
 
   onRead(lane: number, items: QueuedMessage[], isEnd: boolean, waiter: ContentWaiter): void {
@@ -187,7 +187,7 @@ export class ReadyLanes {
    * Pages out messages until the queue fits into its window.
    * @returns true if it must be called again in the next turn
    */
-  relieve(log: QueueLog): boolean {
+  pageOut(log: QueueLog): boolean {
     if (!this.isOverWindow) return false;
     const before = this.totals.memoryBytes;
     let isMore = false;

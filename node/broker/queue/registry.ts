@@ -4,7 +4,7 @@ import type { QueueContext } from './context.ts';
 import type { LiveQueue } from './live-queue.ts';
 import { LocalQueue } from './local-queue.ts';
 import type { EffectivePolicy } from './queue.ts';
-import { classicReturns, quorumReturns } from './returns.ts';
+import { CLASSIC_RULES, QUORUM_RULES } from './type-rules.ts';
 
 export const QUEUE_TYPES: readonly string[] = ['classic', 'quorum', 'stream'] satisfies QueueDefinition['type'][];
 
@@ -13,5 +13,5 @@ export type QueueFactory = (definition: QueueDefinition, policy: EffectivePolicy
 
 /** Creates a classic or quorum queue. Call its `start` before use. */
 export function createQueue(definition: QueueDefinition, policy: EffectivePolicy, context: QueueContext): LocalQueue {
-  return new LocalQueue(definition, policy, context, definition.type === 'quorum' ? quorumReturns : classicReturns);
+  return new LocalQueue(definition, policy, context, definition.type === 'quorum' ? QUORUM_RULES : CLASSIC_RULES);
 }

@@ -162,7 +162,7 @@ export class SetAside implements AsideUser {
 
   /** Passes unwritten messages to the log. It may refuse some, which then stay in memory. */
   private page(): void {
-    this.context.positions?.writeKept();
+    this.context.positions?.appendDeferredTransient();
     const unwritten = this.leaving.filter((item) => item.storeState === StoreState.none && this.has(item));
     if (unwritten.length === 0) return;
     for (const item of unwritten.sort(byPosition)) if (item.storeState === StoreState.none) this.log.page(item);

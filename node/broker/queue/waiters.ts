@@ -127,7 +127,7 @@ export class Waiters implements LogBarrier, DeadlineItem {
   private wait(log: QueueLog, waiting: WaitingBarrier): void {
     const barrier = this.nextBarrier++;
     this.barriers.set(barrier, waiting);
-    log.barrier(this, barrier, waiting.sink.isPatient);
+    log.barrier(this, barrier, waiting.sink.allowsDelay);
   }
 
   onBarrier(barrier: number): void {

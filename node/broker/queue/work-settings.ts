@@ -46,6 +46,10 @@ export const NO_WORK_SETTINGS: WorkSettings = { retry: null, groups: null, maxUn
 const DELAY_MS_MAX = 2 ** 46;
 const HEADER_PREFIX = 'header:';
 
+export function hasRetriesOrGroups({ retry, groups }: WorkSettings): boolean {
+  return retry !== null || groups !== null;
+}
+
 /** Returns true for the queues that have no retries, groups, limits of deliveries or pause. */
 export function isExemptFromWork(queue: Pick<QueueDefinition, 'type' | 'name'>): boolean {
   return queue.type === 'stream' || isInternalQueue(queue) || isSubscriptionQueue(queue);

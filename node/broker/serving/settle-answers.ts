@@ -20,7 +20,7 @@ export const UNANSWERED_MAX = 1000;
  */
 const STALLED_MAX = 90_000;
 
-type SettledQueue = Queue & Partial<Pick<LocalQueue, 'lookAhead'>>;
+type SettledQueue = Queue & Partial<Pick<LocalQueue, 'boundPlanner'>>;
 
 interface AnswerTimes {
   readonly deadlines: Deadlines;
@@ -28,7 +28,7 @@ interface AnswerTimes {
 }
 
 export class SettleAnswers implements QueueReplySink, DeadlineItem {
-  readonly isPatient = true;
+  readonly allowsDelay = true;
   deadlineIndex = -1;
   deadlineAtMs = Number.POSITIVE_INFINITY;
   private readonly queue: SettledQueue;
@@ -57,7 +57,7 @@ export class SettleAnswers implements QueueReplySink, DeadlineItem {
     this.through = Math.max(this.through, through);
     if (isUrgent || this.through - this.asked >= UNANSWERED_MAX) this.urgent = this.through;
     const old = this.through - STALLED_MAX;
-    if (old - this.answered >= UNANSWERED_MAX && this.queue.lookAhead?.isLagging === true) this.answer(old);
+    if (old - this.answered >= UNANSWERED_MAX && this.queue.boundPlanner?.areCommitsLate === true) this.answer(old);
     this.plan();
   }
 

@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import { RETRY_MS } from '../../../node/broker/dead-letter/dead-letter-writer.ts';
 import type { DeathReason } from '../../../node/broker/meters/drops.ts';
-import { DYING_COUNT_MAX } from '../../../node/broker/queue/dying.ts';
+import { DEAD_LETTERS_COUNT_MAX } from '../../../node/broker/queue/pending-dead-letters.ts';
 import { PublishOutcome } from '../../../node/broker/queue/queue.ts';
 import { randomType } from '../../../node/plugins/random/exchange.ts';
 import { type FieldTable, type FieldValue, findField } from '../../../proto/amqp091/field-table.ts';
@@ -247,10 +247,10 @@ test('a limited number of dead letters wait for a target without a leader; the r
   const source = await yard.queue('source', '', 'target');
   const target = await yard.queue('target');
   target.outcomes = [unavailable];
-  for (let i = 0; i < DYING_COUNT_MAX; i++) yard.die(source, dying());
+  for (let i = 0; i < DEAD_LETTERS_COUNT_MAX; i++) yard.die(source, dying());
   yard.world.endTurns();
-  assert.equal(yard.answered.length, DYING_COUNT_MAX / 2);
-  assert.equal(source.counters.deadLettersLost, DYING_COUNT_MAX / 2);
+  assert.equal(yard.answered.length, DEAD_LETTERS_COUNT_MAX / 2);
+  assert.equal(source.counters.deadLettersLost, DEAD_LETTERS_COUNT_MAX / 2);
 });
 
 test('with the strategy at-least-once, a dead letter is resent only to the target that refused it', async () => {

@@ -35,11 +35,11 @@ class ReplicatedLog implements QueueLog, LogPositions {
     return this.isFlowing;
   }
 
-  keep(): boolean {
+  deferTransient(): boolean {
     return false;
   }
 
-  writeKept(): void {}
+  appendDeferredTransient(): void {}
 
   requeue(): void {}
 

@@ -1,8 +1,8 @@
 /** What a queue remembers of a message with an idempotency key that is retried every half hour. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { DuplicatePublishes } from '../../../node/broker/queue/duplicate-publishes.ts';
 import type { Queue } from '../../../node/broker/queue/queue.ts';
-import { Repeats } from '../../../node/broker/queue/repeats.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import { plainMessage } from '../../../proto/entry/message.ts';
 import { keyedIdOf, keyedSequenceOf } from '../../../proto/entry/recent-keys.ts';
@@ -20,15 +20,15 @@ function messageAt(minutes: number, isRepeated: boolean) {
 
 for (const isRepeated of [true, false]) {
   test(`a retry that is ${isRepeated ? 'marked renews' : 'not marked does not renew'} an accepted key`, () => {
-    const repeats = new Repeats({} as Queue, {} as QueueLog); // only `confirm` uses them
-    repeats.add(messageAt(0, false));
-    const known = [30, 60, 90].map((minutes) => repeats.has(messageAt(minutes, isRepeated)));
+    const duplicates = new DuplicatePublishes({} as Queue, {} as QueueLog); // only `confirm` uses them
+    duplicates.add(messageAt(0, false));
+    const known = [30, 60, 90].map((minutes) => duplicates.has(messageAt(minutes, isRepeated)));
     assert.deepEqual(known, [true, true, isRepeated]);
   });
 }
 
 test('a refused key is remembered for as long as it is retried', () => {
-  const repeats = new Repeats({} as Queue, {} as QueueLog);
-  const known = [0, 30, 60, 90].map((minutes) => repeats.wasRefused(messageAt(minutes, false)));
+  const duplicates = new DuplicatePublishes({} as Queue, {} as QueueLog);
+  const known = [0, 30, 60, 90].map((minutes) => duplicates.wasRefused(messageAt(minutes, false)));
   assert.deepEqual(known, [false, true, true, true]);
 });

@@ -10,7 +10,7 @@ import { DEFERRING_BYTES_MAX, ReplicatedQueueLog } from '../../../cluster/replic
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
 import { Replica } from '../../../cluster/replication/replica.ts';
 import { SyncPace } from '../../../cluster/replication/sync-pace.ts';
-import { KEPT_MS } from '../../../cluster/replication/when-to-send.ts';
+import { TRANSIENT_DEFERRAL_MS } from '../../../cluster/replication/when-to-send.ts';
 import { PublishOutcome, SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { createQueue } from '../../../node/broker/queue/registry.ts';
 import { AddressCache } from '../../../proto/entry/address-cache.ts';
@@ -78,7 +78,7 @@ class OneCopy {
         isShort: false,
         isUncleanAllowed: false,
       }),
-      scheduler: { wake: () => {}, delay: () => {}, hold: () => {} },
+      scheduler: { wake: () => {}, delay: () => {}, piggyback: () => {} },
       health: { severityOf: () => 0 },
     } as unknown as CopyHost;
   }
@@ -104,7 +104,7 @@ class OneCopy {
 
   /** Lets time pass for one step of the deferral of transient messages. */
   tick(): void {
-    this.nowMs += KEPT_MS;
+    this.nowMs += TRANSIENT_DEFERRAL_MS;
     this.copy.advance(this.nowMs);
     this.commit();
   }

@@ -40,7 +40,7 @@ function leading(
     health: { severityOf: () => 0 },
     isAway: () => true,
     isLeaseHeld,
-    scheduler: { wake: () => {}, delay: () => {}, hold: () => {} },
+    scheduler: { wake: () => {}, delay: () => {}, piggyback: () => {} },
   } as unknown as CopyHost;
   let log: SimReplicaLog | null = null;
   const replica = new Replica(7, { open: (_id, listener) => (log = new SimReplicaLog(listener, state())) }, 1000);

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { QueueCopy } from '../../../cluster/replicas/queue-copy.ts';
 import { SendScheduler } from '../../../cluster/replicas/send-scheduler.ts';
-import { BATCH_DELAY_MS, HELD_MS_MAX, OWN_BATCH_MS } from '../../../cluster/replication/when-to-send.ts';
+import { BATCH_DELAY_MS, OWN_BATCH_MS, PIGGYBACK_MS_MAX } from '../../../cluster/replication/when-to-send.ts';
 
 class Bench {
   readonly timers: { readonly ms: number; readonly run: () => void }[] = [];
@@ -42,11 +42,11 @@ test('one timer ends the delays of all queues, and a later delay starts another'
   assert.deepEqual([bench.endTimer(), bench.names], [BATCH_DELAY_MS, ['a', 'b', 'b']]);
 });
 
-test('a batch of another queue releases held settles, but a busy queue first waits for its own batch', () => {
+test('a batch of another queue takes unsent settles along, but a busy queue first waits for its own batch', () => {
   const bench = new Bench();
   const { scheduler } = bench;
-  scheduler.hold(bench.copy('busy', true), 0);
-  scheduler.hold(bench.copy('quiet'), 0);
+  scheduler.piggyback(bench.copy('busy', true), 0);
+  scheduler.piggyback(bench.copy('quiet'), 0);
   for (const nowMs of [OWN_BATCH_MS - 1, OWN_BATCH_MS]) {
     scheduler.wake(bench.copy('writer'));
     scheduler.flush(nowMs);
@@ -54,17 +54,17 @@ test('a batch of another queue releases held settles, but a busy queue first wai
   assert.deepEqual(bench.names, ['writer', 'quiet', 'writer', 'busy']);
 });
 
-test('without another batch, settles are held for a limited time from the oldest one that is still unsent', () => {
+test('without another batch, settles wait for a limited time from the oldest one that is still unsent', () => {
   const bench = new Bench();
   const { scheduler } = bench;
   const [early, late] = [bench.copy('early'), bench.copy('late')];
-  scheduler.hold(early, 0);
-  scheduler.hold(late, 10);
-  scheduler.hold(late, 15);
-  early.endHold(); // it has sent a batch
-  assert.equal(bench.endTimer(), HELD_MS_MAX);
-  scheduler.flush(HELD_MS_MAX);
+  scheduler.piggyback(early, 0);
+  scheduler.piggyback(late, 10);
+  scheduler.piggyback(late, 15);
+  early.endPiggyback(); // it has sent a batch
+  assert.equal(bench.endTimer(), PIGGYBACK_MS_MAX);
+  scheduler.flush(PIGGYBACK_MS_MAX);
   assert.deepEqual([bench.names, bench.endTimer()], [[], 10]);
-  scheduler.flush(HELD_MS_MAX + 10);
+  scheduler.flush(PIGGYBACK_MS_MAX + 10);
   assert.deepEqual([bench.names, late.leader!.isBatchDue, bench.timers], [['late'], true, []]);
 });

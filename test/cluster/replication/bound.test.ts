@@ -1,9 +1,9 @@
-/** Tests the bound in the table of publishers, and the limits of a leader's permit (rule 36). */
+/** Tests the bound in the table of publishers, and the `DeliveryBound` of a leader (rule 36). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Bound } from '../../../cluster/replication/bound.ts';
+import { DeliveryBound } from '../../../cluster/replication/delivery-bound.ts';
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
-import { Permit } from '../../../cluster/replication/permit.ts';
 import { PUBLISHERS_MAX, PublisherTable } from '../../../cluster/replication/publisher-table.ts';
 import { Operation, OperationKind, operationBytes, readOperations } from '../../../proto/entry/operation.ts';
 
@@ -46,11 +46,11 @@ test('while nothing is committed, a leader appends eight bounds, and afterwards 
     bound: (bound: Bound) => appended.push(bound.toNumbers()),
     flagsPair: () => false,
   };
-  const permit: Permit = new Permit(leader as unknown as LeaderLog, () => permit.append());
-  for (let below = 1; below <= 20; below++) permit.want(boundOf(true, [0, below]));
-  assert.deepEqual([appended.length, permit.below(0)], [8, 1]);
-  permit.onCommitted(8);
-  assert.deepEqual([appended.slice(8), permit.below(0)], [[boundOf(true, [0, 20]).toNumbers()], 8]);
-  permit.onCommitted(9);
-  assert.equal(permit.below(0), 20);
+  const deliveryBound: DeliveryBound = new DeliveryBound(leader as unknown as LeaderLog, () => deliveryBound.append());
+  for (let below = 1; below <= 20; below++) deliveryBound.want(boundOf(true, [0, below]));
+  assert.deepEqual([appended.length, deliveryBound.below(0)], [8, 1]);
+  deliveryBound.onCommitted(8);
+  assert.deepEqual([appended.slice(8), deliveryBound.below(0)], [[boundOf(true, [0, 20]).toNumbers()], 8]);
+  deliveryBound.onCommitted(9);
+  assert.equal(deliveryBound.below(0), 20);
 });

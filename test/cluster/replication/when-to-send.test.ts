@@ -11,7 +11,7 @@ const QUIET = {
   settles: 0,
   isBatchDue: false,
   isWatermarkDue: false,
-  hasHeldSettles: false,
+  hasSettlesToSend: false,
   isFollowerBehind: false,
   isServed: true,
 };
@@ -22,12 +22,12 @@ const NEXT = 'with-next-write';
 const TABLE: readonly [what: string, state: Partial<typeof QUIET>, classic: When, quorum: When, stream: When][] = [
   ['no change', {}, 'nothing', 'nothing', 'now'],
   ['a message', { messages: 1 }, 'soon', 'now', 'now'],
-  ['a message and settles', { messages: 1, settles: 1, hasHeldSettles: true }, 'soon', 'now', 'now'],
+  ['a message and settles', { messages: 1, settles: 1, hasSettlesToSend: true }, 'soon', 'now', 'now'],
   ['a message whose publisher waits', { messages: 1, isBatchDue: true }, 'now', 'now', 'now'],
   ['almost a full batch of messages', { messages: DELAYED_MAX - 1 }, 'soon', 'now', 'now'],
   ['a full batch of messages', { messages: DELAYED_MAX }, 'now', 'now', 'now'],
   ['a settle in the log', { settles: 1 }, NEXT, NEXT, 'soon'],
-  ['a settle in the queue', { hasHeldSettles: true }, NEXT, NEXT, 'now'],
+  ['a settle in the queue', { hasSettlesToSend: true }, NEXT, NEXT, 'now'],
   ['a settle whose client waits', { settles: 1, isBatchDue: true }, 'now', 'now', 'now'],
   ['a full batch of settles', { settles: DELAYED_MAX }, 'now', 'now', 'now'],
   ['a new watermark', { isWatermarkDue: true }, NEXT, NEXT, 'now'],

@@ -164,7 +164,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'messages that a former leader may have delivered are redelivered (rule 36)',
     file: 'cluster/replicas/replicated-queue-log.js',
-    from: 'this.permit.inherited.below(sums.lane)',
+    from: 'this.deliveryBound.inherited.below(sums.lane)',
     to: '0',
     by: { lives: 'brokers' },
   },
@@ -255,7 +255,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a slot is free only after the commit of its settle (rule 51)',
     file: 'node/broker/queue/groups.js',
-    from: 'this.contents.log.barrier(this, this.lastToken, isPatient);',
+    from: 'this.contents.log.barrier(this, this.lastToken, allowsDelay);',
     to: 'this.onBarrier(this.lastToken);',
     by: { lives: 'jobs' },
   },
@@ -346,7 +346,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a leader without witnesses lets nothing expire into its bound (rule 57)',
     file: 'node/broker/queue/eviction.js',
-    from: 'lookAhead?.isLeading !== false',
+    from: 'boundPlanner?.mayDeliver !== false',
     to: 'true',
     by: { test: 'sim/waiting-publishes.test.js' },
   },

@@ -3,7 +3,7 @@
  */
 import type { PlantedFault } from './fault.ts';
 
-const PERMIT = 'cluster/replication/permit.js';
+const DELIVERY_BOUND = 'cluster/replication/delivery-bound.js';
 const BOUNDS = { test: 'sim/delivery-bounds.test.js' };
 const INHERITANCE = 'cluster/replication/inheritance.js';
 const LONE = { test: 'sim/lone-leaders.test.js' };
@@ -19,8 +19,8 @@ export const DELIVERY_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a leader that may have been replaced makes no dead letters (rule 57)',
-    file: 'node/broker/queue/dying.js',
-    from: 'this.owner.lookAhead?.isWitnessed !== false',
+    file: 'node/broker/queue/pending-dead-letters.js',
+    from: 'this.owner.boundPlanner?.isWitnessed !== false',
     to: 'true',
     by: REPLACED,
   },
@@ -33,22 +33,22 @@ export const DELIVERY_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a higher bound applies only when it is committed (rule 36)',
-    file: PERMIT,
+    file: DELIVERY_BOUND,
     from: 'let below = this.committed.below(lane);',
     to: 'let below = this.wanted.below(lane); return below;',
     by: { walks: 'bounds' },
   },
   {
     name: 'a lower bound applies at once (rule 36)',
-    file: PERMIT,
+    file: DELIVERY_BOUND,
     from: 'let below = this.committed.below(lane);',
     to: 'let below = this.committed.below(lane); return below;',
     by: { walks: 'bounds' },
   },
   {
     name: 'an inherited open bound applies only when it is committed again (rule 36)',
-    file: 'node/broker/queue/look-ahead.js',
-    from: 'permit.renew();',
+    file: 'node/broker/queue/bound-planner.js',
+    from: 'deliveryBound.renew();',
     to: ';',
     by: BOUNDS,
   },
@@ -61,7 +61,7 @@ export const DELIVERY_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a repeated publish is marked if the former bound was open (rules 22 and 36)',
-    file: PERMIT,
+    file: DELIVERY_BOUND,
     from: 'inherited.isOpen && deliversEarly',
     to: 'false',
     by: BOUNDS,
@@ -69,13 +69,13 @@ export const DELIVERY_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a queue that never had a consumer marks nothing (rule 36)',
     file: 'cluster/replicas/replicated-queue-log.js',
-    from: 'this.permit.inherited.below(sums.lane)',
+    from: 'this.deliveryBound.inherited.below(sums.lane)',
     to: 'Infinity',
     by: { lives: 'brokers' },
   },
   {
     name: 'a lone bound applies only when the next leader will learn of it (rule 61)',
-    file: PERMIT,
+    file: DELIVERY_BOUND,
     from: 'leader.isLoneBoundSafe',
     to: 'true',
     by: LONE,
@@ -124,8 +124,8 @@ export const DELIVERY_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a lone leader sends dead letters before their commit (rule 64)',
-    file: 'node/broker/queue/dying.js',
-    from: 'lookAhead?.isLone === true',
+    file: 'node/broker/queue/pending-dead-letters.js',
+    from: 'boundPlanner?.isLone === true',
     to: 'false',
     by: LONE,
   },

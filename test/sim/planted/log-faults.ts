@@ -245,7 +245,7 @@ export const LOG_FAULTS: readonly PlantedFault[] = [
   {
     name: 'confirmed transient messages enter the log before the queue gets a follower (decision 0040)',
     file: 'cluster/replicas/queue-copy.js',
-    from: 'this.commits?.writeKept?.();',
+    from: 'this.commits?.appendDeferredTransient?.();',
     to: '',
     by: { test: 'cluster/replicas/deferred-publishes.test.js' },
   },

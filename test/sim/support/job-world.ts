@@ -122,7 +122,7 @@ export class JobWorld extends BrokerWorld {
       const place = `${leader.definition.name} ${position}`;
       this.returns.set(place, [...(this.returns.get(place) ?? []), known]);
       leader.barrier(
-        { isPatient: true, onQueueReply: (_, __, { type }) => (known.isCommitted = type === 'stored') },
+        { allowsDelay: true, onQueueReply: (_, __, { type }) => (known.isCommitted = type === 'stored') },
         0,
       );
     };
@@ -154,5 +154,5 @@ export class JobWorld extends BrokerWorld {
 
 /** The definition of a replicated queue may already name the next epoch. */
 function epochOf({ contents, definition }: LocalQueue): number {
-  return contents.uncommitted === null ? definition.epoch : contents.log.recovered.lastEpoch;
+  return contents.readyAfterCommit === null ? definition.epoch : contents.log.recovered.lastEpoch;
 }

@@ -3,8 +3,8 @@
  * one consumer, and settles them. This is the part of a queue that leader-log requires.
  */
 import { Bound } from '../../../../cluster/replication/bound.ts';
+import { DeliveryBound } from '../../../../cluster/replication/delivery-bound.ts';
 import type { LeaderLog } from '../../../../cluster/replication/leader-log.ts';
-import { Permit } from '../../../../cluster/replication/permit.ts';
 import type { SimReplicaLog } from '../../../support/storage/sim-replica-store.ts';
 import type { FromClient, ToClient } from './client.ts';
 import type { Truth } from './truth.ts';
@@ -27,7 +27,7 @@ export class ModelQueue {
   readonly leader: LeaderLog;
   private readonly world: QueueWorld;
   private readonly log: SimReplicaLog;
-  private readonly permit: Permit;
+  private readonly deliveryBound: DeliveryBound;
   private isDoubtful: boolean;
   /** No message from this position on was delivered, by any leader. */
   private handedOutBelow: number;
@@ -52,13 +52,19 @@ export class ModelQueue {
     this.leader = leader;
     this.world = world;
     this.log = leader.replica.log as SimReplicaLog;
-    this.permit = new Permit(leader, () => {});
-    this.isDoubtful = this.permit.findsDoubt(true) && world.has('boundDoubt');
-    this.markedBelow = Math.min(this.permit.inherited.below(0), leader.nextPosition);
+    this.deliveryBound = new DeliveryBound(leader, () => {});
+    this.isDoubtful = this.deliveryBound.beginsDoubtful(true) && world.has('boundDoubt');
+    this.markedBelow = Math.min(this.deliveryBound.inherited.below(0), leader.nextPosition);
     this.handedOutBelow = this.markedBelow;
-    if (world.hasBounds) this.permit.renew();
-    this.permit.attach({ isBusy: false, isStarving: true, onStoredAlone() {}, onPermitted() {}, onLastBound() {} });
-    this.permit.append();
+    if (world.hasBounds) this.deliveryBound.renew();
+    this.deliveryBound.attach({
+      hasWorkInFlight: false,
+      isWaitingForCommit: true,
+      onStoredAlone() {},
+      onMoreAllowed() {},
+      onLastBound() {},
+    });
+    this.deliveryBound.append();
     if (leader.epoch % 2 === 1) this.lowerBound();
     for (const position of this.log.now.messages.keys()) {
       const at = leader.replica.pendingSettleOf(position);
@@ -68,18 +74,18 @@ export class ModelQueue {
 
   private setBound(isOpen: boolean, below: number | null): void {
     if (!this.world.hasBounds) return;
-    this.permit.want(new Bound(isOpen, this.isDoubtful, new Map(below === null ? [] : [[0, below]])));
-    this.permit.append();
+    this.deliveryBound.want(new Bound(isOpen, this.isDoubtful, new Map(below === null ? [] : [[0, below]])));
+    this.deliveryBound.append();
   }
 
   /** Makes the bound exact, as before a hand-over or after the last consumer (rule 36). */
   private lowerBound(): void {
-    if (this.permit.wanted.isOpen) this.setBound(false, this.handedOutBelow);
+    if (this.deliveryBound.wanted.isOpen) this.setBound(false, this.handedOutBelow);
   }
 
   /** Raises the bound beyond a position: in turns a little, and without a limit. */
   private raiseBound(position: number): boolean {
-    if (this.permit.wanted.below(0) > position) return false;
+    if (this.deliveryBound.wanted.below(0) > position) return false;
     const below = Math.min(position + 2, this.leader.nextPosition);
     this.setBound(true, (position + this.leader.epoch) % 3 === 0 ? below : null);
     return true;
@@ -89,10 +95,10 @@ export class ModelQueue {
   private stall(): void {
     for (let i = 0; i < 3; i++) {
       this.nowMs += 500;
-      this.permit.advance(this.nowMs);
+      this.deliveryBound.advance(this.nowMs);
     }
     const { loneAt } = this.leader;
-    this.permit.append();
+    this.deliveryBound.append();
     if (this.leader.loneAt > loneAt) this.leader.onProposalEnded(); // proposes the note
   }
 
@@ -155,7 +161,7 @@ export class ModelQueue {
     entry.writeUInt32BE(sequence, 0);
     if (!isResent && this.world.hasBounds) this.isDoubtful = false; // the client has repeated all earlier publishes
     entry[4] = isResent && (this.isDoubtful || !this.world.hasBounds) && this.world.has('resentMark') ? 1 : 0;
-    const isEarly = leader.isFlowing || this.permit.isLone;
+    const isEarly = leader.isFlowing || this.deliveryBound.isLone;
     const position = leader.publish(isPersistent, PUBLISHER, sequence, entry);
     if (isEarly) this.early.add(position);
     this.world.truth.onAppended(leader.epoch, position, sequence);
@@ -196,8 +202,8 @@ export class ModelQueue {
   }
 
   onCommitted(watermark: number): void {
-    this.permit.onCommitted(watermark);
-    this.permit.append();
+    this.deliveryBound.onCommitted(watermark);
+    this.deliveryBound.append();
     for (const [position, { at, id }] of this.settling) {
       if (at > watermark) continue;
       this.settling.delete(position);
@@ -221,14 +227,14 @@ export class ModelQueue {
   deliver(): boolean {
     if (!this.isSubscribed || this.leader.isStopped) return false;
     const { watermark, syncTarget, replica } = this.leader;
-    if (this.world.hasBounds && (watermark < syncTarget || !this.permit.isLeading)) return false;
+    if (this.world.hasBounds && (watermark < syncTarget || !this.deliveryBound.mayDeliver)) return false;
     if (this.world.hasLoneBounds) this.stall();
     const positions = [...this.log.now.messages.keys()].sort((a, b) => a - b);
     const position = positions.find(
       (at) => (at <= watermark || this.early.has(at)) && !this.held.has(at) && !this.settling.has(at),
     );
     if (position === undefined) return false;
-    const below = this.world.has('boundCommit') ? this.permit.below(0) : this.permit.wanted.below(0);
+    const below = this.world.has('boundCommit') ? this.deliveryBound.below(0) : this.deliveryBound.wanted.below(0);
     if (position >= below) return this.raiseBound(position);
     if (this.world.hasBounds) this.world.checkLeading();
     this.handedOutBelow = Math.max(this.handedOutBelow, position + 1);

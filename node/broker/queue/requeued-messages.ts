@@ -13,15 +13,15 @@ import { byPosition, firstOf, listFrom, removeFrom } from './ordered-ring.ts';
 export const RUNS_MAX = 16;
 
 /** Messages with increasing positions. */
-export class ReturnedRun {
+export class RequeuedRun {
   readonly items = new RingQueue<QueuedMessage>();
-  /** The position from which ReturnedPaging continues to page out this run. Only that class uses the field. */
+  /** The position from which RequeuedPaging continues to page out this run. Only that class uses the field. */
   readFrom = 0;
 }
 
-export class ReturnedItems {
+export class RequeuedMessages {
   /** None is empty. */
-  readonly runs: ReturnedRun[] = [];
+  readonly runs: RequeuedRun[] = [];
   private readonly heap = new MessageHeap(byPosition);
   private count = 0;
 
@@ -90,19 +90,19 @@ export class ReturnedItems {
     return removed;
   }
 
-  private runFor(position: number): ReturnedRun | null {
+  private runFor(position: number): RequeuedRun | null {
     const { runs } = this;
     for (let i = 0; i < runs.length; i++) if (runs[i]!.items.peekLast()!.position < position) return runs[i]!;
     if (runs.length === RUNS_MAX) return null;
-    const run = new ReturnedRun();
+    const run = new RequeuedRun();
     runs.push(run);
     return run;
   }
 
   /** Returns the run that has the lowest position. */
-  private firstRun(): ReturnedRun | null {
+  private firstRun(): RequeuedRun | null {
     const { runs } = this;
-    let first: ReturnedRun | null = null;
+    let first: RequeuedRun | null = null;
     for (let i = 0; i < runs.length; i++) {
       const run = runs[i]!;
       if (first === null || run.items.peek()!.position < first.items.peek()!.position) first = run;

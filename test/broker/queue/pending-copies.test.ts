@@ -1,7 +1,7 @@
 /** Only the first messages that wait for a copy have their content in memory. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Revivals } from '../../../node/broker/queue/revivals.ts';
+import { PendingCopies } from '../../../node/broker/queue/pending-copies.ts';
 import { type QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 import { message } from '../support/messages.ts';
 
@@ -11,15 +11,15 @@ for (const [bodyBytes, readCount] of [
 ] as const) {
   test(`${readCount} messages of ${bodyBytes} bytes are read at a time, and they leave in order`, () => {
     const reading: QueuedMessage[] = [];
-    const revivals = new Revivals({ fetchContent: (item) => void reading.push(item) });
+    const pendingCopies = new PendingCopies({ fetchContent: (item) => void reading.push(item) });
     for (let position = 0; position < readCount + 2; position++) {
-      revivals.add({ position, bodyBytes, message: null, storeState: StoreState.stored } as QueuedMessage);
+      pendingCopies.add({ position, bodyBytes, message: null, storeState: StoreState.stored } as QueuedMessage);
     }
     assert.equal(reading.length, readCount);
     reading[1]!.message = message('', 'key');
-    assert.equal(revivals.shift(), null);
+    assert.equal(pendingCopies.shift(), null);
     reading[0]!.message = message('', 'key');
-    assert.equal(revivals.shift()?.position, 0);
+    assert.equal(pendingCopies.shift()?.position, 0);
     assert.equal(reading.length, readCount + 1);
   });
 }

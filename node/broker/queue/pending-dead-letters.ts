@@ -2,7 +2,7 @@
  * Messages on their way to the dead-letter exchange. The queue keeps each one until all targets have it, so none is
  * lost between two queues. They count as unsettled.
  *
- *   bury -> waiting -> (content is read from disk) -> published -> confirmed and removed
+ *   add -> (awaits its commit) -> (waits for room) -> (content is read from disk) -> published -> confirmed and removed
  *
  * The number in flight is limited. Messages that clients reject wait here for room; expiry and length limits check
  * `isFull` first. Dead letters are published in the order of their deaths, also if some must be read from disk.
@@ -12,31 +12,31 @@ import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { type QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 import type { DeathReason } from '../meters/drops.ts';
 import type { QueueSettings } from './arguments.ts';
+import type { BoundPlanner } from './bound-planner.ts';
 import { countAtDeath } from './carried-count.ts';
 import type { DeadLetterFlow, DeadLetterSink, DeadLetters } from './context.ts';
 import type { InTransit } from './in-transit.ts';
-import type { LookAhead } from './look-ahead.ts';
 import type { Queue } from './queue.ts';
-import { isUncommitted } from './uncommitted.ts';
+import { isUncommitted } from './ready-after-commit.ts';
 
 /** Maximum number of dead letters of one queue in flight, and per turn: about 20 ms of work. */
-export const DYING_COUNT_MAX = 2048;
-export const DYING_BYTES_MAX = 8 * 1024 * 1024;
+export const DEAD_LETTERS_COUNT_MAX = 2048;
+export const DEAD_LETTERS_BYTES_MAX = 8 * 1024 * 1024;
 
-/** Callbacks to the queue. `onBuried` is called when all targets have a message. */
-export interface DyingOwner {
-  readonly lookAhead: Pick<LookAhead, 'isWitnessed' | 'isLone' | 'includes'> | null;
+/** Callbacks to the queue. `onDeadLetterDone` is called when all targets have a message. */
+export interface DeadLetterOwner {
+  readonly boundPlanner: Pick<BoundPlanner, 'isWitnessed' | 'isLone' | 'includes'> | null;
   readonly settings: QueueSettings;
   readonly inTransit: InTransit;
-  onBuried(item: QueuedMessage): void;
+  onDeadLetterDone(item: QueuedMessage): void;
   fetchContent(item: QueuedMessage): void;
   /** Called when more messages can be dead-lettered. */
-  onDyingRoom(): void;
+  onRoomForDeadLetters(): void;
 }
 
-export class Dying implements DeadLetterSink {
+export class PendingDeadLetters implements DeadLetterSink {
   private readonly queue: Queue;
-  private readonly owner: DyingOwner;
+  private readonly owner: DeadLetterOwner;
   private readonly deadLetters: DeadLetters;
   private readonly waiting = new RingQueue<QueuedMessage>();
   /** Dead letters that wait for their own content, or for that of an earlier one. Created at first use. */
@@ -46,7 +46,7 @@ export class Dying implements DeadLetterSink {
    * repeated after a failover would otherwise be dead-lettered twice. Like deliveries, they also wait for the bound, and
    * while this node may have been replaced (rules 36 and 57). A lone leader does not wait for the commit (rule 64).
    */
-  private uncommitted: QueuedMessage[] = [];
+  private awaitingCommit: QueuedMessage[] = [];
   /** True if some of them may wait only for witnesses, whose return is reported up to a tick late. */
   private awaitsWitnesses = false;
   private readonly isReplicated: boolean;
@@ -58,36 +58,36 @@ export class Dying implements DeadLetterSink {
   private begunThisTurn = 0;
   private isBeginning = false;
 
-  constructor(queue: Queue, owner: DyingOwner, deadLetters: DeadLetters, isReplicated: boolean) {
+  constructor(queue: Queue, owner: DeadLetterOwner, deadLetters: DeadLetters, isReplicated: boolean) {
     this.queue = queue;
     this.owner = owner;
     this.deadLetters = deadLetters;
     this.isReplicated = isReplicated;
   }
 
-  /** While true, expiry and length limits wait for `onDyingRoom`. */
+  /** While true, expiry and length limits wait for `onRoomForDeadLetters`. */
   get isFull(): boolean {
     return this.waiting.length > 0 || !this.hasRoom;
   }
 
   /** While true, expiry and length limits wait for a commit. */
   get isCommitFull(): boolean {
-    const { length } = this.uncommitted;
-    return length >= DYING_COUNT_MAX || (length > 0 && this.owner.inTransit.bytes >= DYING_BYTES_MAX);
+    const { length } = this.awaitingCommit;
+    return length >= DEAD_LETTERS_COUNT_MAX || (length > 0 && this.owner.inTransit.bytes >= DEAD_LETTERS_BYTES_MAX);
   }
 
   get isCommitting(): boolean {
-    return this.uncommitted.length > 0;
+    return this.awaitingCommit.length > 0;
   }
 
   /** A hand-over does not stop dead letters, because the next leader would mark the messages that have left their lanes. */
   private get isWitnessed(): boolean {
-    return this.owner.lookAhead?.isWitnessed !== false;
+    return this.owner.boundPlanner?.isWitnessed !== false;
   }
 
   private mayEnter(item: QueuedMessage): boolean {
-    const { lookAhead } = this.owner;
-    return (!isUncommitted(item) || lookAhead?.isLone === true) && lookAhead?.includes(item) !== false;
+    const { boundPlanner } = this.owner;
+    return (!isUncommitted(item) || boundPlanner?.isLone === true) && boundPlanner?.includes(item) !== false;
   }
 
   get flow(): DeadLetterFlow | null {
@@ -95,24 +95,25 @@ export class Dying implements DeadLetterSink {
   }
 
   private get hasRoom(): boolean {
-    return this.begunThisTurn < DYING_COUNT_MAX && this.hasRoomInFlight;
+    return this.begunThisTurn < DEAD_LETTERS_COUNT_MAX && this.hasRoomInFlight;
   }
 
   /** Dead letters for a stalled target must not stop those for other targets, or the consumers behind an expired one. */
   private get hasRoomInFlight(): boolean {
     const { flow } = this;
     if (flow?.isOpen === false) return false;
-    if (flow?.hasStalledTarget !== true) return this.begunCount < DYING_COUNT_MAX && this.begunBytes < DYING_BYTES_MAX;
-    return (this.unpublished?.length ?? 0) < DYING_COUNT_MAX && this.unpublishedBytes < DYING_BYTES_MAX;
+    if (flow?.hasStalledTarget !== true)
+      return this.begunCount < DEAD_LETTERS_COUNT_MAX && this.begunBytes < DEAD_LETTERS_BYTES_MAX;
+    return (this.unpublished?.length ?? 0) < DEAD_LETTERS_COUNT_MAX && this.unpublishedBytes < DEAD_LETTERS_BYTES_MAX;
   }
 
-  bury(item: QueuedMessage, reason: DeathReason, annotations: Buffer | null = null): void {
+  add(item: QueuedMessage, reason: DeathReason, annotations: Buffer | null = null): void {
     if (this.awaitsWitnesses) this.onStored();
     this.owner.inTransit.add(item, annotations);
     if (this.isReplicated && !(this.mayEnter(item) && this.isWitnessed)) {
       this.awaitsWitnesses ||= !this.isWitnessed;
       this.reasons.set(item.position, reason);
-      this.uncommitted.push(item);
+      this.awaitingCommit.push(item);
     } else this.enter(item, reason);
   }
 
@@ -123,14 +124,14 @@ export class Dying implements DeadLetterSink {
 
   /** Called when the log has stored a commit. */
   onStored(): void {
-    this.awaitsWitnesses = this.uncommitted.length > 0 && !this.isWitnessed;
-    if (this.uncommitted.length === 0 || this.awaitsWitnesses) return;
-    const items = this.uncommitted;
-    this.uncommitted = [];
+    this.awaitsWitnesses = this.awaitingCommit.length > 0 && !this.isWitnessed;
+    if (this.awaitingCommit.length === 0 || this.awaitsWitnesses) return;
+    const items = this.awaitingCommit;
+    this.awaitingCommit = [];
     const entering: QueuedMessage[] = [];
-    for (const item of items) (this.mayEnter(item) ? entering : this.uncommitted).push(item);
+    for (const item of items) (this.mayEnter(item) ? entering : this.awaitingCommit).push(item);
     for (const item of entering) this.enter(item, this.takeReason(item));
-    this.owner.onDyingRoom(); // waiting messages continue at the end of the turn
+    this.owner.onRoomForDeadLetters(); // waiting messages continue at the end of the turn
   }
 
   private wait(item: QueuedMessage, reason: DeathReason): void {
@@ -162,7 +163,7 @@ export class Dying implements DeadLetterSink {
       this.unpublishedBytes -= next.bodyBytes;
       this.publish(next, this.takeReason(next));
     }
-    if (this.flow?.hasStalledTarget === true) this.owner.onDyingRoom();
+    if (this.flow?.hasStalledTarget === true) this.owner.onRoomForDeadLetters();
   }
 
   private takeReason({ position }: QueuedMessage): DeathReason {
@@ -177,7 +178,7 @@ export class Dying implements DeadLetterSink {
     this.begunCount--;
     this.begunBytes -= item.bodyBytes;
     this.owner.inTransit.remove(item);
-    this.owner.onBuried(item);
+    this.owner.onDeadLetterDone(item);
     this.beginWaiting();
   }
 
@@ -187,7 +188,7 @@ export class Dying implements DeadLetterSink {
 
   /** Called when the dead-letter exchange accepts messages again. */
   onDeadLetterRoom(): void {
-    this.owner.onDyingRoom();
+    this.owner.onRoomForDeadLetters();
     this.beginWaiting();
   }
 
@@ -198,14 +199,14 @@ export class Dying implements DeadLetterSink {
     this.beginWaiting();
     if (!wasFull || !this.isWitnessed) return;
     if (this.flow?.isOpen === false) this.flow.waitForRoom(this);
-    else if (this.hasRoomInFlight) this.owner.onDyingRoom();
+    else if (this.hasRoomInFlight) this.owner.onRoomForDeadLetters();
   }
 
   /** Forgets all messages. The owner must also clear `inTransit`, so that later confirms are ignored. */
   clear(): void {
     this.waiting.clear();
     this.unpublished = null;
-    this.uncommitted = [];
+    this.awaitingCommit = [];
     this.reasons.clear();
     this.begunCount = 0;
     this.begunBytes = 0;

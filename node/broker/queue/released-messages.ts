@@ -6,31 +6,31 @@
  */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { SubscribeRequest } from './queue.ts';
-import type { ReturnCause } from './returns.ts';
+import type { ReturnCause } from './retry-rules.ts';
 
 /** Maximum number of requeues in one turn: about a millisecond of work. */
 export const RETURNS_PER_TURN_MAX = 3_000;
 
 /** The messages of a holder whose return counts: all, one or none. The others are spared. */
-export type Blamed = 'all' | QueuedMessage | null;
+export type CountedReturns = 'all' | QueuedMessage | null;
 
 interface Part {
   readonly items: Iterator<QueuedMessage>;
   readonly by: SubscribeRequest | null;
   readonly cause: ReturnCause;
-  readonly blamed: Blamed;
+  readonly counted: CountedReturns;
 }
 
-export class Returning {
+export class ReleasedMessages {
   private parts: Part[] = [];
 
-  get isBusy(): boolean {
+  get isRequeuing(): boolean {
     return this.parts.length > 0;
   }
 
   /** @param by the subscription of the holder, if it has one */
-  add(items: Iterator<QueuedMessage>, by: SubscribeRequest | null, cause: ReturnCause, blamed: Blamed): void {
-    this.parts.push({ items, by, cause, blamed });
+  add(items: Iterator<QueuedMessage>, by: SubscribeRequest | null, cause: ReturnCause, counted: CountedReturns): void {
+    this.parts.push({ items, by, cause, counted });
   }
 
   /** Requeues up to `countMax` messages. Returns true if none is left. */
@@ -39,13 +39,13 @@ export class Returning {
     giveBack: (item: QueuedMessage, by: SubscribeRequest | null, cause: ReturnCause) => void,
   ): boolean {
     for (let left = countMax; left > 0 && this.parts.length > 0; ) {
-      const { items, by, cause, blamed } = this.parts[0]!;
+      const { items, by, cause, counted } = this.parts[0]!;
       const next = items.next();
       if (next.done === true) {
         this.parts.shift();
         continue;
       }
-      giveBack(next.value, by, blamed === 'all' || blamed === next.value ? cause : 'spared');
+      giveBack(next.value, by, counted === 'all' || counted === next.value ? cause : 'spared');
       left--;
     }
     return this.parts.length === 0;

@@ -8,7 +8,7 @@ import { KEYED_ID_MIN, type Message } from '../../../proto/entry/message.ts';
 import type { QueueLog } from '../../../storage/messages/message-store.ts';
 import { PublishOutcome, type PublishSink, type Queue, type QueueReply } from './queue.ts';
 
-export class Repeats {
+export class DuplicatePublishes {
   private readonly queue: Queue;
   private readonly log: QueueLog;
   private readonly accepted = new LastSequences();

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { ReturnedItems, RUNS_MAX } from '../../../node/broker/queue/returned-items.ts';
+import { RequeuedMessages, RUNS_MAX } from '../../../node/broker/queue/requeued-messages.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 
 function itemAt(position: number): QueuedMessage {
@@ -13,7 +13,7 @@ test('the lowest position comes first, as in a sorted list', () => {
   const step = fc.oneof(fc.nat({ max: 60 }), fc.constant('shift' as const));
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
-      const returned = new ReturnedItems();
+      const returned = new RequeuedMessages();
       const oracle: number[] = [];
       for (const one of steps) {
         if (one === 'shift') {
@@ -38,7 +38,7 @@ test('the lowest position comes first, as in a sorted list', () => {
 });
 
 test('ascending positions share one run, and each interleaved sequence adds one', () => {
-  const returned = new ReturnedItems();
+  const returned = new RequeuedMessages();
   for (let position = 0; position < 1000; position += 2) returned.push(itemAt(position));
   assert.equal(returned.runs.length, 1);
   for (let position = 1; position < 1000; position += 2) returned.push(itemAt(position));

@@ -10,7 +10,7 @@
 import { type QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 import type { QueueLog } from '../../../storage/messages/message-store.ts';
 import { indexOf } from './ordered-ring.ts';
-import type { ReturnedItems, ReturnedRun } from './returned-items.ts';
+import type { RequeuedMessages, RequeuedRun } from './requeued-messages.ts';
 
 /** Maximum number of messages at the front of each run that stay in memory. */
 const KEPT_COUNT_MAX = 256;
@@ -19,8 +19,8 @@ const LEAVING_COUNT_MAX = 8192;
 /** Maximum number of messages that are examined in one turn. */
 const LOOKS_PER_TURN_MAX = 16_384;
 
-export class ReturnedPaging {
-  private readonly returned: ReturnedItems;
+export class RequeuedPaging {
+  private readonly returned: RequeuedMessages;
   /** Called with each message whose content may leave memory now. */
   private readonly drop: (item: QueuedMessage) => void;
   /** Messages that the log is writing, by position. */
@@ -28,7 +28,7 @@ export class ReturnedPaging {
   private leavingBytes = 0;
   private looksLeft = 0;
 
-  constructor(returned: ReturnedItems, drop: (item: QueuedMessage) => void) {
+  constructor(returned: RequeuedMessages, drop: (item: QueuedMessage) => void) {
     this.returned = returned;
     this.drop = drop;
   }
@@ -53,7 +53,7 @@ export class ReturnedPaging {
     return this.looksLeft > 0;
   }
 
-  private pageRun(log: QueueLog, run: ReturnedRun, bytes: number, keptBytesMax: number): number {
+  private pageRun(log: QueueLog, run: RequeuedRun, bytes: number, keptBytesMax: number): number {
     const { items } = run;
     let done = 0;
     let index = Math.max(keptCount(run, keptBytesMax), indexOf(items, run.readFrom));
@@ -109,7 +109,7 @@ export class ReturnedPaging {
 }
 
 /** Returns how many messages at the front of a run stay in memory: at least one. */
-function keptCount({ items }: ReturnedRun, bytesMax: number): number {
+function keptCount({ items }: RequeuedRun, bytesMax: number): number {
   let bytes = 0;
   for (let index = 0; index < Math.min(items.length, KEPT_COUNT_MAX); index++) {
     bytes += items.at(index).message?.memoryBytes ?? 0;

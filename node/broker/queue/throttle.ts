@@ -1,16 +1,16 @@
 /**
  * Decides whether a queue may deliver at this moment: pause, `max-unacked` and `delivery-rate`. All deliveries pass the
- * leader, so these limits hold for the whole cluster. A queue without them has no gate.
+ * leader, so these limits hold for the whole cluster. A queue without them has no throttle.
  *
- * The rate is kept by a schedule: each delivery takes the next token, and tokens are one interval apart. A token counts
- * as taken at its scheduled time, so late timers do not lower the rate.
+ * The rate is kept by a schedule: each delivery takes the next token (as in a token bucket), and tokens are one interval
+ * apart. A token counts as taken at its scheduled time, so late timers do not lower the rate.
  *
  * Source: the generic cell rate algorithm (ITU-T I.371).
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
+import type { QueueTimers } from './timers.ts';
 import type { Unsettled } from './unsettled.ts';
-import type { Upkeep } from './upkeep.ts';
 import type { WorkSettings } from './work-settings.ts';
 
 /** Unused tokens are saved for this long, which bounds a burst. At least one token is saved. */
@@ -18,9 +18,9 @@ const SAVED_MS = 10;
 /** The status names the rate for this long after a token that was awaited, so that it does not flicker. */
 const SHOWN_MS = 1000;
 
-export class Gate {
+export class DeliveryThrottle {
   private readonly unsettled: Unsettled;
-  private readonly upkeep: Upkeep;
+  private readonly timers: QueueTimers;
   private readonly clock: Clock;
   private isPaused = false;
   private unsettledMax = Number.POSITIVE_INFINITY;
@@ -37,9 +37,9 @@ export class Gate {
     return isPaused === true || maxUnacked !== null || rate !== null;
   }
 
-  constructor(unsettled: Unsettled, upkeep: Upkeep, clock: Clock) {
+  constructor(unsettled: Unsettled, timers: QueueTimers, clock: Clock) {
     this.unsettled = unsettled;
-    this.upkeep = upkeep;
+    this.timers = timers;
     this.clock = clock;
   }
 
@@ -69,7 +69,7 @@ export class Gate {
     this.nowMs = this.clock.monotonicMs();
     if (dueMs <= this.nowMs) return true;
     this.awaitedMs = dueMs;
-    this.upkeep.wakeAt(dueMs);
+    this.timers.wakeAt(dueMs);
     return false;
   }
 

@@ -14,8 +14,9 @@ import type { Delayed } from './delayed.ts';
 import { LoopDetector, WATCHED_COUNT } from './loop-detector.ts';
 import { FAILURE, type Modification, type RequeueLoop, type SubscribeRequest } from './queue.ts';
 import type { ReadyLanes } from './ready-lanes.ts';
-import { attemptsOf, isRejectRetried, type ReturnCause, type ReturnRule, retryDelayMs } from './returns.ts';
+import { attemptsOf, isRejectRetried, type ReturnCause, retryDelayMs } from './retry-rules.ts';
 import type { SetAside } from './set-aside.ts';
+import type { QueueTypeRules } from './type-rules.ts';
 
 /** The latest due time that a log can store: the year 6429. */
 const DUE_MS_MAX = 2 ** 47;
@@ -25,9 +26,9 @@ const COUNT_MAX = 0xffff_ffff;
 const PASSED_COUNT_MAX = 100_000;
 
 /** The contents of the queue. Its methods, and `lanes.requeue`, are the four places to which a returned message can go. */
-export interface ReturnerOwner {
+export interface RequeuerOwner {
   readonly settings: QueueSettings;
-  readonly returns: ReturnRule;
+  readonly typeRules: QueueTypeRules;
   readonly countsReturns: boolean;
   readonly timeMs: number;
   readonly nextPosition: number;
@@ -40,10 +41,10 @@ export interface ReturnerOwner {
   moveToTail(item: QueuedMessage, annotations: Buffer | null): void;
 }
 
-export class Returner {
+export class Requeuer {
   /** Null unless a message was requeued often, and no such message has left the queue since. */
   private loopDetector: LoopDetector | null = null;
-  private readonly contents: ReturnerOwner;
+  private readonly contents: RequeuerOwner;
   private readonly context: QueueContext;
   private readonly random: SeededRandom;
   /** True from `releaseAll` until `onStoredReleased`. The due times that are still on disk are older, and do not apply. */
@@ -52,7 +53,7 @@ export class Returner {
   private hasDelayedCopies = false;
   private passedCount = 0;
 
-  constructor(contents: ReturnerOwner, queueId: number, context: QueueContext) {
+  constructor(contents: RequeuerOwner, queueId: number, context: QueueContext) {
     this.contents = contents;
     this.context = context;
     this.random = new SeededRandom(queueId + contents.nextPosition);
@@ -61,7 +62,7 @@ export class Returner {
   /** @param by the subscription of the message's holder, if it has one */
   giveBack(item: QueuedMessage, by: SubscribeRequest | null, cause: ReturnCause, change?: Modification): void {
     const { contents } = this;
-    const { settings, returns, countsReturns } = contents;
+    const { settings, typeRules, countsReturns } = contents;
     const { cluster } = this.context;
     item.isRedelivered = true;
     // A repetition of a return that was counted keeps its due time (rule 33).
@@ -78,7 +79,7 @@ export class Returner {
     if (isFailure && countsReturns && cluster.hasFeature('amqp_1_0')) {
       item.failedCount = Math.min(item.failedCount + 1, COUNT_MAX);
     }
-    const annotations = returns.canCopy ? (change?.annotations ?? null) : null;
+    const annotations = typeRules.canCopy ? (change?.annotations ?? null) : null;
     if (settings.deliveryLimit !== null && attemptsOf(item, settings) > settings.deliveryLimit) {
       contents.die(item, 'delivery_limit', annotations);
       return;
@@ -174,9 +175,9 @@ export class Returner {
   }
 
   private needsCopy(item: QueuedMessage, annotations: Buffer | null): boolean {
-    const { settings, returns } = this.contents;
-    if (!returns.canCopy || settings.groups !== null) return false;
-    if (annotations !== null || (item.dueAtMs === 0 && returns.requeuesToTail(settings))) return true;
+    const { settings, typeRules } = this.contents;
+    if (!typeRules.canCopy || settings.groups !== null) return false;
+    if (annotations !== null || (item.dueAtMs === 0 && typeRules.requeuesToTail(settings))) return true;
     return !this.context.cluster.hasFeature('work_queues'); // older logs store the counts only with a message
   }
 

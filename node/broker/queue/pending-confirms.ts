@@ -1,13 +1,16 @@
 /**
  * Publishes that are confirmed when they are on disk, in order of position. A message that is settled before its
  * commit begins is never written, and is confirmed immediately.
+ *
+ * Queues without replicas have this list too. Unlike `ReadyAfterCommit`, it says nothing about delivery: a message here
+ * may be in its lane, or with a consumer.
  */
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { QueueCounters } from '../meters/queue-counters.ts';
 import { PublishOutcome, type PublishSink, type Queue } from './queue.ts';
 
-export class AwaitingStore {
+export class PendingConfirms {
   private readonly queue: Queue;
   private readonly counters: QueueCounters;
   private readonly items = new RingQueue<QueuedMessage>();

@@ -23,26 +23,26 @@ const STEP_MS_MAX = 150;
 /** A lone bound ends this long after the last stall. A slow follower would otherwise cause a new one for each commit. */
 const RECOVERY_MS = 1000;
 
-export interface PermitUser {
+export interface BoundUser {
   /** True while the next leader would repeat unfinished work, such as dead letters in transit. */
-  readonly isBusy: boolean;
+  readonly hasWorkInFlight: boolean;
   /** True while a consumer, a basic.get or a dead letter waits for a commit. */
-  readonly isStarving: boolean;
+  readonly isWaitingForCommit: boolean;
   /** Called regularly while a lone bound applies, with the stored position of this node. */
   onStoredAlone(position: number): void;
   /** Called when more may be allowed than before. */
-  onPermitted(): void;
+  onMoreAllowed(): void;
   /** Called before the log ends. This is the last chance to lower the bound. */
   onLastBound(): void;
 }
 
-export class Permit {
+export class DeliveryBound {
   /** The bound that the former leaders have left. */
   readonly inherited: Bound;
   private readonly leader: LeaderLog;
   private readonly requestAppend: () => void;
   /** Null before `attach` and after `detach`. */
-  private user: PermitUser | null = null;
+  private user: BoundUser | null = null;
   /** A hand-over is never undone. If it fails, this node leads in a new epoch, with a new object. */
   private phase: 'leading' | 'handing-over' = 'leading';
   /** The newest bound that every successor will find. After `renew`, an empty one until the next commit. */
@@ -56,7 +56,7 @@ export class Permit {
    * next batch, which may precede `append`.
    */
   private newestState: 'appended' | 'unsent' | 'urgent' = 'appended';
-  /** True if `isWitnessed` has returned false, and the user has not got `onPermitted` for it yet. */
+  /** True if `isWitnessed` has returned false, and the user has not got `onMoreAllowed` for it yet. */
   private awaitsWitnesses = false;
   private lone: 'off' | 'wanted' | 'appended' | 'on' = 'off';
   /** Whether the newest bound in the log has the flag `pair`. */
@@ -77,7 +77,7 @@ export class Permit {
     this.isPair = this.inherited.has(BoundFlag.pair);
   }
 
-  attach(user: PermitUser): void {
+  attach(user: BoundUser): void {
     this.user = user;
   }
 
@@ -115,7 +115,7 @@ export class Permit {
    * Returns whether a former leader may have delivered a message that this log lacks.
    * @param deliversEarly whether the queue delivers messages before their commit (rule 8)
    */
-  findsDoubt(deliversEarly: boolean): boolean {
+  beginsDoubtful(deliversEarly: boolean): boolean {
     const { inherited, leader } = this;
     if (leader.epoch === 1) return false;
     const hasLostSome = leader.syncTarget > leader.startLast; // rule 31
@@ -123,13 +123,13 @@ export class Permit {
   }
 
   /** False during a hand-over, and while this node may have been replaced. */
-  get isLeading(): boolean {
+  get mayDeliver(): boolean {
     return this.phase === 'leading' && this.isWitnessed;
   }
 
-  /** False while this node may have been replaced. `onPermitted` follows when that ends. */
+  /** False while this node may have been replaced. `onMoreAllowed` follows when that ends. */
   get isWitnessed(): boolean {
-    if (this.leader.mayDeliver) return true;
+    if (this.leader.isWitnessed) return true;
     if (!this.awaitsWitnesses) this.leader.wake(); // so that `advance` is called
     this.awaitsWitnesses = true;
     return false;
@@ -141,13 +141,13 @@ export class Permit {
   }
 
   /** True from the request for a lone bound until its end. The user chooses no bounds meanwhile. */
-  get isOverridden(): boolean {
+  get isLoneRequested(): boolean {
     return this.lone !== 'off';
   }
 
   /** True while commits are late in a queue that goes on delivering without them. */
-  get isLagging(): boolean {
-    return this.leader.mayUseLoneBound && (this.isOverridden || this.waitedMs >= STEP_MS_MAX);
+  get areCommitsLate(): boolean {
+    return this.leader.mayUseLoneBound && (this.isLoneRequested || this.waitedMs >= STEP_MS_MAX);
   }
 
   /** False while `advance` must be called, even if everything is committed. */
@@ -183,7 +183,7 @@ export class Permit {
   /** Allows no more deliveries or deaths, because a hand-over begins. Returns false while the user is busy. */
   beginHandOver(): boolean {
     this.phase = 'handing-over';
-    return this.user?.isBusy !== true;
+    return this.user?.hasWorkInFlight !== true;
   }
 
   /** Commits the bound without delay, because a client waits for it. */
@@ -221,23 +221,23 @@ export class Permit {
     if (uncommitted.length === 0 || uncommitted[0]!.position > watermark) return;
     while (uncommitted.length > 0 && uncommitted[0]!.position <= watermark) this.committed = uncommitted.shift()!.bound;
     if (this.isUnsent) this.requestAppend();
-    this.user?.onPermitted();
+    this.user?.onMoreAllowed();
   }
 
   advance(nowMs: number): void {
     if (this.isPair !== this.leader.flagsPair(this.wanted) && !this.isUnsent && this.user !== null)
       this.want(this.wanted);
     this.advanceLone(nowMs);
-    if (!this.awaitsWitnesses || !this.leader.mayDeliver) return;
+    if (!this.awaitsWitnesses || !this.leader.isWitnessed) return;
     this.awaitsWitnesses = false;
-    this.user?.onPermitted();
+    this.user?.onMoreAllowed();
   }
 
   private advanceLone(nowMs: number): void {
     const { leader, user } = this;
     const isStalled = this.measureStall(nowMs);
     if (this.lone === 'off') {
-      if (!isStalled || !leader.mayUseLoneBound || user?.isStarving !== true || !this.isLeading) return;
+      if (!isStalled || !leader.mayUseLoneBound || user?.isWaitingForCommit !== true || !this.mayDeliver) return;
       this.lone = 'wanted';
       this.want(new Bound(true, this.wanted.isDoubtful));
       leader.hurry();
@@ -249,7 +249,7 @@ export class Permit {
     user?.onStoredAlone(leader.replica.stored);
     if (leader.watermark < leader.loneAt || nowMs - this.stalledAtMs < RECOVERY_MS) return;
     this.lone = 'off';
-    user?.onPermitted();
+    user?.onMoreAllowed();
   }
 
   /** Returns whether commits have stalled. A slow disk of this node is no stall. */

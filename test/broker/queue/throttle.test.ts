@@ -155,7 +155,7 @@ test('basic.get and redeliveries take tokens, a changed rate applies at once, an
   assert.deepEqual(next.bodies, ['1', '2']);
 });
 
-test('messages expire behind a gate that waits for a token or a settle', () => {
+test('messages expire behind a throttle that waits for a token or a settle', () => {
   for (const limit of ['x-delivery-rate', 'x-max-unacked']) {
     const bench = filled(0, { arguments: { [limit]: 1, 'x-message-ttl': 0 } });
     const { consumer } = bench.subscribe();

@@ -15,15 +15,15 @@ const OWNED_PER_SLICE_MAX = 4096;
 const SLICE_PAUSE_MS = 5;
 const NEVER = Number.POSITIVE_INFINITY;
 
-export interface UpkeepQueue extends DeadlineItem {
+export interface TimedQueue extends DeadlineItem {
   readonly contents: Contents;
   readonly unsettled: Unsettled;
   readonly lifetime: Lifetime;
   giveBackAll(holder: Holder): void;
 }
 
-export class Upkeep {
-  private readonly queue: UpkeepQueue;
+export class QueueTimers {
+  private readonly queue: TimedQueue;
   private readonly deadlines: Deadlines;
   /** The deadline that is currently set. */
   private wantedMs = NEVER;
@@ -34,7 +34,7 @@ export class Upkeep {
   private ownedBelow: number;
   private sweepUntil = 0;
 
-  constructor(queue: UpkeepQueue, deadlines: Deadlines) {
+  constructor(queue: TimedQueue, deadlines: Deadlines) {
     this.queue = queue;
     this.deadlines = deadlines;
     this.ownedBelow = queue.contents.nextPosition;

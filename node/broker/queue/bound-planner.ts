@@ -11,7 +11,7 @@
  * Source: replication rule 36, decision 0009.
  */
 import { Bound } from '../../../cluster/replication/bound.ts';
-import type { Permit, PermitUser } from '../../../cluster/replication/permit.ts';
+import type { BoundUser, DeliveryBound } from '../../../cluster/replication/delivery-bound.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { LogBarrier, QueueLog } from '../../../storage/messages/message-store.ts';
 import type { ClusterFacts } from './context.ts';
@@ -21,16 +21,16 @@ import type { ReadyLanes } from './ready-lanes.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { Waiters } from './waiters.ts';
 
-interface LookingQueue extends Queue {
+interface PlannedQueue extends Queue {
   readonly contents: {
-    readonly isBusy: boolean;
-    readonly hasEarly: boolean;
-    readonly isDeathWaiting: boolean;
+    readonly hasWorkInFlight: boolean;
+    readonly canReleaseUncommitted: boolean;
+    readonly isDeadLetterAwaitingCommit: boolean;
     readonly isAllReady: boolean;
     readonly log: QueueLog;
     readonly lanes: ReadyLanes;
-    readonly dying: { onStored(): void };
-    releaseEarly(position: number): void;
+    readonly pendingDeadLetters: { onStored(): void };
+    releaseUncommitted(position: number): void;
   };
   readonly waiters: Waiters;
   readonly scheduler: Scheduler;
@@ -50,9 +50,9 @@ const GROWTH_FACTOR = 8;
 const LINGER_MS = 1000;
 const NEVER = Number.POSITIVE_INFINITY;
 
-export class LookAhead implements PermitUser {
-  private readonly queue: LookingQueue;
-  private readonly permit: Permit;
+export class BoundPlanner implements BoundUser {
+  private readonly queue: PlannedQueue;
+  private readonly deliveryBound: DeliveryBound;
   private readonly cluster: ClusterFacts;
   /** Whether the next bounds are doubtful (`Bound.isDoubtful`). Once false, it stays false in this epoch. */
   private hasDoubt: boolean;
@@ -68,43 +68,43 @@ export class LookAhead implements PermitUser {
   private consumerCount = -1;
   /** True if a message was beyond the bound. It ends when more is allowed, or when a `plan` leaves the bound as it is. */
   private isRaiseNeeded = false;
-  /** True if the last message that was offered to `takes` was beyond the bound, and nothing more has been allowed since. */
+  /** True if the last message that was offered to `allowsDelivery` was beyond the bound, and nothing more has been allowed since. */
   private isDeliveryWaiting = false;
   /** True if the lead has grown since the last `plan`. A bound that is still uncommitted is then too low. */
   private hasGrown = false;
 
-  constructor(queue: LookingQueue, permit: Permit, cluster: ClusterFacts, nowMs: number) {
+  constructor(queue: PlannedQueue, deliveryBound: DeliveryBound, cluster: ClusterFacts, nowMs: number) {
     this.queue = queue;
-    this.permit = permit;
+    this.deliveryBound = deliveryBound;
     this.cluster = cluster;
-    this.hasDoubt = permit.findsDoubt(queue.definition.type === 'classic');
-    if (permit.inherited.isOpen && !permit.inherited.isDoubtful) this.usedUntilMs = nowMs + LINGER_MS;
-    permit.attach(this);
-    if (cluster.hasFeature('delivery_bounds')) permit.renew();
+    this.hasDoubt = deliveryBound.beginsDoubtful(queue.definition.type === 'classic');
+    if (deliveryBound.inherited.isOpen && !deliveryBound.inherited.isDoubtful) this.usedUntilMs = nowMs + LINGER_MS;
+    deliveryBound.attach(this);
+    if (cluster.hasFeature('delivery_bounds')) deliveryBound.renew();
   }
 
   /** False during a hand-over, and while this node may have been replaced. */
-  get isLeading(): boolean {
-    return this.permit.isLeading;
+  get mayDeliver(): boolean {
+    return this.deliveryBound.mayDeliver;
   }
 
-  /** Like `isLeading`, but it stays true during a hand-over. */
+  /** Like `mayDeliver`, but it stays true during a hand-over. */
   get isWitnessed(): boolean {
-    return this.permit.isWitnessed;
+    return this.deliveryBound.isWitnessed;
   }
 
   get isHandingOver(): boolean {
-    return this.permit.isHandingOver;
+    return this.deliveryBound.isHandingOver;
   }
 
   /** True while a lone bound applies (rule 61). */
   get isLone(): boolean {
-    return this.permit.isLone;
+    return this.deliveryBound.isLone;
   }
 
   /** True while commits are late in a queue that goes on delivering without them. */
-  get isLagging(): boolean {
-    return this.permit.isLagging;
+  get areCommitsLate(): boolean {
+    return this.deliveryBound.areCommitsLate;
   }
 
   get isDoubtful(): boolean {
@@ -116,31 +116,31 @@ export class LookAhead implements PermitUser {
     return this.isDeliveryWaiting;
   }
 
-  get isBusy(): boolean {
-    return this.queue.contents.isBusy;
+  get hasWorkInFlight(): boolean {
+    return this.queue.contents.hasWorkInFlight;
   }
 
-  get isStarving(): boolean {
+  get isWaitingForCommit(): boolean {
     const { contents, scheduler, waiters } = this.queue;
-    if (waiters.hasHolderQuestions || contents.isDeathWaiting) return true;
+    if (waiters.hasHolderQuestions || contents.isDeadLetterAwaitingCommit) return true;
     if (!scheduler.isAnyFree && !waiters.hasGets) return false;
-    return this.isHoldingBack || contents.hasEarly || this.isOpening;
+    return this.isHoldingBack || contents.canReleaseUncommitted || this.awaitsOpenBound;
   }
 
   /** True while the first consumer waits for the commit of its bound. New messages and questions then wait too. */
-  get isOpening(): boolean {
-    return !this.permit.isOpen && this.queue.scheduler.count > 0;
+  get awaitsOpenBound(): boolean {
+    return !this.deliveryBound.isOpen && this.queue.scheduler.count > 0;
   }
 
-  /** Returns whether the bound includes a message. If not, it is raised, and `onPermitted` follows. */
+  /** Returns whether the bound includes a message. If not, it is raised, and `onMoreAllowed` follows. */
   includes(item: QueuedMessage): boolean {
-    if (item.position < this.permit.below(item.lane)) return true;
+    if (item.position < this.deliveryBound.below(item.lane)) return true;
     this.isRaiseNeeded = true;
     return false;
   }
 
   /** Like `includes`, for the next delivery, which it counts. */
-  takes(item: QueuedMessage): boolean {
+  allowsDelivery(item: QueuedMessage): boolean {
     const isIncluded = this.includes(item);
     if (isIncluded) this.count++;
     else if (!this.isDeliveryWaiting) this.grow();
@@ -169,7 +169,7 @@ export class LookAhead implements PermitUser {
 
   /** Calls `barrier` when all required replicas have stored a new operation, so they still follow this leader. */
   probe(barrier: LogBarrier): void {
-    if (this.isEnabled) this.permit.want(this.permit.wanted);
+    if (this.isEnabled) this.deliveryBound.want(this.deliveryBound.wanted);
     this.queue.contents.log.barrier(barrier, 0);
   }
 
@@ -185,31 +185,31 @@ export class LookAhead implements PermitUser {
   plan(nowMs: number): number {
     this.isEnabled ||= this.cluster.hasFeature('delivery_bounds');
     if (!this.isEnabled) return NEVER;
-    const { permit, isRaiseNeeded } = this;
-    if (permit.isOverridden) return NEVER;
+    const { deliveryBound, isRaiseNeeded } = this;
+    if (deliveryBound.isLoneRequested) return NEVER;
     const { scheduler, contents } = this.queue;
     const isUsed = scheduler.count > 0 || nowMs < this.usedUntilMs;
     const recent = this.count + this.formerCount;
     const lead = !isUsed ? 0 : 1 + (contents.lanes.count === 0 ? 0 : Math.max(recent, this.prefetchSum()));
     // A period lasts until the bound is committed, so that the lead grows if commits are slow.
-    if (!permit.isChanging && nowMs >= this.periodEndMs) this.beginPeriod(nowMs);
-    if (this.needsNewBound(isUsed, lead)) permit.want(this.boundOf(lead));
+    if (!deliveryBound.isChanging && nowMs >= this.periodEndMs) this.beginPeriod(nowMs);
+    if (this.needsNewBound(isUsed, lead)) deliveryBound.want(this.boundOf(lead));
     this.hasGrown = false;
-    this.isRaiseNeeded = isRaiseNeeded && permit.isChanging;
-    if (isRaiseNeeded || this.isOpening) permit.hurry();
+    this.isRaiseNeeded = isRaiseNeeded && deliveryBound.isChanging;
+    if (isRaiseNeeded || this.awaitsOpenBound) deliveryBound.hurry();
     const shrinksAtMs = recent > this.prefetch && contents.lanes.count > 0 ? this.periodEndMs : NEVER;
     const endsAtMs = isUsed && scheduler.count === 0 ? this.usedUntilMs : NEVER;
-    return permit.isChanging ? NEVER : Math.min(shrinksAtMs, endsAtMs);
+    return deliveryBound.isChanging ? NEVER : Math.min(shrinksAtMs, endsAtMs);
   }
 
   private needsNewBound(isUsed: boolean, lead: number): boolean {
-    const { wanted, isChanging } = this.permit;
+    const { wanted, isChanging } = this.deliveryBound;
     // The first consumer has come, the last one has gone, or the doubt has ended.
     if (wanted.isOpen !== isUsed || wanted.isDoubtful !== this.hasDoubt) return true;
     // Another bound is on its way, and it was chosen for the present lead.
     if (isChanging && !this.hasGrown) return false;
     // Without consumers, only dead letters can need a higher bound.
-    return isUsed ? this.isOff(lead) : this.isRaiseNeeded;
+    return isUsed ? this.isLeadWrong(lead) : this.isRaiseNeeded;
   }
 
   private beginPeriod(nowMs: number): void {
@@ -232,11 +232,11 @@ export class LookAhead implements PermitUser {
   }
 
   /** Returns whether the bound of a lane leads by less than half of `lead` messages, or by more than twice as many. */
-  private isOff(lead: number): boolean {
+  private isLeadWrong(lead: number): boolean {
     const lanes = this.queue.contents.lanes.all();
     for (let i = 0; i < lanes.length; i++) {
       const lane = lanes[i]!;
-      const below = this.permit.wanted.below(lane.lane);
+      const below = this.deliveryBound.wanted.below(lane.lane);
       if (below < lane.positionAfter(Math.ceil(lead / 2)) || below > lane.positionAfter(2 * lead)) return true;
     }
     return false;
@@ -254,24 +254,24 @@ export class LookAhead implements PermitUser {
 
   /** Call it before the lanes are cleared. */
   stop(): void {
-    this.permit.detach();
+    this.deliveryBound.detach();
   }
 
-  onPermitted(): void {
+  onMoreAllowed(): void {
     this.isRaiseNeeded = this.isDeliveryWaiting = false;
-    this.queue.contents.dying.onStored();
+    this.queue.contents.pendingDeadLetters.onStored();
     this.queue.wake();
   }
 
   onStoredAlone(position: number): void {
     const { contents, waiters } = this.queue;
-    contents.releaseEarly(position);
+    contents.releaseUncommitted(position);
     if (contents.isAllReady || contents.lanes.count > 0) waiters.answerQuestions();
   }
 
   onLastBound(): void {
-    const { permit } = this;
-    if (!this.isEnabled || !permit.wanted.isOpen) return;
-    permit.want(this.boundOf(0, (lane) => Math.min(lane.handedOutBelow, permit.wanted.below(lane.lane))));
+    const { deliveryBound } = this;
+    if (!this.isEnabled || !deliveryBound.wanted.isOpen) return;
+    deliveryBound.want(this.boundOf(0, (lane) => Math.min(lane.handedOutBelow, deliveryBound.wanted.below(lane.lane))));
   }
 }

@@ -15,7 +15,7 @@ interface ContentSource {
   fetchContent(item: QueuedMessage): void;
 }
 
-export class Revivals {
+export class PendingCopies {
   private readonly source: ContentSource;
   private readonly begun = new RingQueue<QueuedMessage>();
   private readonly waiting = new RingQueue<QueuedMessage>();

@@ -9,15 +9,15 @@
  * holds nothing, such as the one that has restarted. Trials double in length until a crash is explained.
  *
  * Once a message has crashed a worker alone, each crash during its trial counts, except that it must be alone to exceed
- * the limit. Only the counts are stored. A new leader has no suspects, which costs crashes, but blames no other message.
+ * the limit. Only the counts are stored. A new leader has no suspects, which costs crashes, but counts none for another message.
  */
 import type { Clock } from '../../../proto/base/clock.ts';
 import { type QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 import type { Contents } from './contents.ts';
-import { attemptsOf } from './returns.ts';
+import { attemptsOf } from './retry-rules.ts';
 import type { QueueConsumer, Scheduler } from './scheduler.ts';
+import type { QueueTimers } from './timers.ts';
 import type { Holder, Unsettled } from './unsettled.ts';
-import type { Upkeep } from './upkeep.ts';
 
 /** The length of a first trial. It is shorter if the trials of one worker's messages would exceed `ALL_TRIALS_MS`. */
 const TRIAL_MS = 5000;
@@ -41,9 +41,9 @@ interface SuspectedQueue {
   readonly unsettled: Unsettled;
 }
 
-export class Suspects {
+export class CrashSuspects {
   private readonly queue: SuspectedQueue;
-  private readonly upkeep: Upkeep;
+  private readonly timers: QueueTimers;
   private readonly clock: Clock;
   private readonly takeNext: () => QueuedMessage | null;
   /** The length of each suspect's next trial. 0 after its first crash, which may have had any cause. */
@@ -60,9 +60,9 @@ export class Suspects {
   private firstUntilMs = Number.POSITIVE_INFINITY;
   private readonly busy = new Set<Holder['worker']>();
 
-  constructor(queue: SuspectedQueue, upkeep: Upkeep, clock: Clock, takeNext: () => QueuedMessage | null) {
+  constructor(queue: SuspectedQueue, timers: QueueTimers, clock: Clock, takeNext: () => QueuedMessage | null) {
     this.queue = queue;
-    this.upkeep = upkeep;
+    this.timers = timers;
     this.clock = clock;
     this.takeNext = takeNext;
   }
@@ -76,8 +76,8 @@ export class Suspects {
   onCrash(holder: Holder): QueuedMessage | null {
     if (!this.verdicts.has(holder)) {
       const holders = [...this.queue.unsettled.all()].filter(({ worker }) => worker === holder.worker);
-      const blamed = this.judge(holders);
-      for (const each of holders) this.verdicts.set(each, blamed);
+      const counted = this.judge(holders);
+      for (const each of holders) this.verdicts.set(each, counted);
     }
     return this.verdicts.get(holder) ?? null;
   }
@@ -138,7 +138,7 @@ export class Suspects {
     if (this.first === null && this.trials.size === 0) return;
     const nowMs = this.clock.monotonicMs();
     for (const [worker, trial] of this.trials) {
-      if (isRunning(trial, nowMs)) this.upkeep.wakeAt(trial.endMs);
+      if (isRunning(trial, nowMs)) this.timers.wakeAt(trial.endMs);
       else this.trials.delete(worker);
     }
     this.busy.clear();
@@ -151,7 +151,7 @@ export class Suspects {
   admits(worker: Holder['worker']): boolean {
     if (this.first === null) return !this.trials.has(worker);
     this.firstUntilMs = Math.min(this.firstUntilMs, this.clock.monotonicMs() + IDLE_WAIT_MS);
-    this.upkeep.wakeAt(this.firstUntilMs);
+    this.timers.wakeAt(this.firstUntilMs);
     return !this.busy.has(worker);
   }
 
@@ -172,7 +172,7 @@ export class Suspects {
     const isBefore = ({ lane, position }: QueuedMessage): boolean => lane !== first.lane || position < first.position;
     for (; item !== null && isBefore(item) && passed.length < SUSPECTS_MAX; item = this.takeNext()) passed.push(item);
     if (item === null)
-      lanes.pump(log, this.clock.monotonicMs(), true); // the next content may be on disk
+      lanes.startReads(log, this.clock.monotonicMs(), true); // the next content may be on disk
     else this.first = null;
     if (item !== null && item !== first) passed.push(item); // `first` has left the queue
     for (const each of passed) lanes.requeue(each);
@@ -185,7 +185,7 @@ export class Suspects {
     if (trialMs === 0) return;
     const endMs = item.deliveredAtMs + trialMs;
     this.trials.set(holder.worker, { holder, item, endMs });
-    this.upkeep.wakeAt(endMs);
+    this.timers.wakeAt(endMs);
   }
 }
 

@@ -16,8 +16,8 @@ export interface WatchBudget {
   freeBytes: number;
 }
 
-export class Departures {
-  readonly watches = new Set<Watch>();
+export class BackupWatches {
+  readonly watches = new Set<BackupWatch>();
   /** The messages that are finished as soon as their content has been read. */
   readonly leaving = new Set<QueuedMessage>();
 
@@ -46,7 +46,7 @@ export class Departures {
   }
 }
 
-export class Watch {
+export class BackupWatch {
   /** `deleted`: the queue is gone, and the watch has all that has left it. `closed`: it may have missed messages. */
   state: 'open' | 'deleted' | 'closed' = 'open';
   /** The end of the queue at `cut`. Later messages are not kept. */
@@ -54,19 +54,19 @@ export class Watch {
   /** The kept messages, in the order of their departure. */
   items: QueuedMessage[] = [];
   bytes = 0;
-  private readonly departures: Departures;
+  private readonly backupWatches: BackupWatches;
   private readonly queue: { readonly nextPosition: number };
   private readonly budget: WatchBudget;
   private readonly from: number;
   private cursors: Cursors = {};
 
   /** @param from all positions below it have been read */
-  constructor(departures: Departures, queue: Watch['queue'], budget: WatchBudget, from: number) {
-    this.departures = departures;
+  constructor(backupWatches: BackupWatches, queue: BackupWatch['queue'], budget: WatchBudget, from: number) {
+    this.backupWatches = backupWatches;
     this.queue = queue;
     this.budget = budget;
     this.from = from;
-    departures.watches.add(this);
+    backupWatches.watches.add(this);
   }
 
   cut(): void {
@@ -99,7 +99,7 @@ export class Watch {
     this.state = 'closed';
     this.items = [];
     this.count(-this.bytes);
-    this.departures.watches.delete(this);
+    this.backupWatches.watches.delete(this);
   }
 
   private count(bytes: number): void {
