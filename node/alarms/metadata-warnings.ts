@@ -13,7 +13,7 @@ import { bindingKey, keyOfRow } from '../../cluster/metadata/keys.ts';
 import type { MetadataListener, MetadataView } from '../../cluster/metadata-client.ts';
 import { queueText, resourceText } from '../../proto/base/resource-text.ts';
 import type { ExchangeTypes } from '../broker/exchange/registry.ts';
-import { workArguments } from '../broker/queue/work-settings.ts';
+import { workArguments } from '../broker/queue/settings/work-settings.ts';
 import { definitionChecks } from '../broker/topology/definition-problems.ts';
 import type { Warnings } from './warnings.ts';
 

@@ -4,8 +4,8 @@
  */
 import { isKeyForType, KEYS, OPERATOR_KEYS } from '../../cluster/metadata/policy-rules.ts';
 import { invariant } from '../../proto/base/invariant.ts';
-import { queueArguments } from '../broker/queue/arguments.ts';
-import { whyNeverEffective } from '../broker/queue/ineffective-settings.ts';
+import { queueArguments } from '../broker/queue/settings/arguments.ts';
+import { whyNeverEffective } from '../broker/queue/settings/ineffective-settings.ts';
 
 const INTRODUCTION = `# Queue arguments and policy keys
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { LeaderReads } from '../../node/admin/messages/leader-reads.ts';
-import { countsByPriority, oldestMessageMs } from '../../node/broker/queue/backlog-figures.ts';
+import { countsByPriority, oldestMessageMs } from '../../node/broker/queue/inspection/backlog-figures.ts';
 import { LocalQueue } from '../../node/broker/queue/local-queue.ts';
 import { type Modification, SettleOutcome } from '../../node/broker/queue/queue.ts';
 import type { Topology } from '../../node/broker/topology/topology.ts';

@@ -25,7 +25,7 @@ const BACK_REFERENCES: readonly (readonly [from: string, to: string])[] = [
   // Exchanges and bindings form a graph, which `Matches` walks.
   ['exchange/binding exchange/matches', 'exchange/exchange'],
   // Parts of one object, which work on the state of their owner.
-  ['queue/eviction', 'queue/contents'],
+  ['queue/contents/eviction', 'queue/contents/contents'],
   ['proxy/remote-holders', 'proxy/queue-client'],
   // A client and the node of its leader call each other.
   ['proxy/remote-leader', 'proxy/queue-client'],

@@ -28,6 +28,12 @@ const ORDERS = {
       'base/',
     ],
   ],
+  'node/broker/queue/': [
+    ...['registry.ts', 'local-queue.ts', 'unusable-queue.ts', 'inspection/', 'delivery/', 'lifecycle/', 'contents/'],
+    ...['dead-letters/', 'groups/', 'requeue/', 'set-aside/', 'publishes/', 'bound-planner.ts', 'consumers/'],
+    ...['contents-owner.ts', 'lanes/', 'context.ts', 'live-queue.ts', 'queue.ts', 'stream-types.ts', 'settings/'],
+    ...['budgets/', 'collections/'],
+  ],
   'node/admin/': [
     ...['service/', 'reach/', 'declared/', 'audit/', 'method-kinds.ts', 'operations.ts'],
     ...['backup/', 'maintenance/', 'inspection/', 'node-parts.ts', 'explain/', 'statistics/'],

@@ -12,8 +12,8 @@ import { Coverage, type Frame, FrameKind, FrameWriter } from '../../../proto/bac
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import { queueNames } from '../../base/words.ts';
 import { Refusal } from '../../broker/base/refusal.ts';
-import type { Cursors } from '../../broker/queue/backup-watches.ts';
-import { SLICE_BYTES_MAX } from '../../broker/queue/browser.ts';
+import type { Cursors } from '../../broker/queue/contents/backup-watches.ts';
+import { SLICE_BYTES_MAX } from '../../broker/queue/inspection/browser.ts';
 import type { Queue } from '../../broker/queue/queue.ts';
 import { isStream, type Stream } from '../../broker/stream/stream.ts';
 import { Cut } from './cut.ts';

@@ -7,11 +7,11 @@
 import { encodeMessages } from '../../../proto/backup/contents.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { within } from '../../base/within.ts';
-import type { BackupWatch, Cursors } from '../../broker/queue/backup-watches.ts';
-import { SLICE_BYTES_MAX } from '../../broker/queue/browser.ts';
+import { byPosition } from '../../broker/queue/collections/ordered-ring.ts';
+import type { BackupWatch, Cursors } from '../../broker/queue/contents/backup-watches.ts';
 import type { LogRequest, LogSlice } from '../../broker/queue/contents-owner.ts';
+import { SLICE_BYTES_MAX } from '../../broker/queue/inspection/browser.ts';
 import type { LocalQueue } from '../../broker/queue/local-queue.ts';
-import { byPosition } from '../../broker/queue/ordered-ring.ts';
 import type { QueueReply } from '../../broker/queue/queue.ts';
 import { ledQueueOf } from '../../broker/stored/internal-queues.ts';
 import type { Topology } from '../../broker/topology/topology.ts';

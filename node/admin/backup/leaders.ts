@@ -6,7 +6,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { queueNames } from '../../base/words.ts';
-import type { Cursors } from '../../broker/queue/backup-watches.ts';
+import type { Cursors } from '../../broker/queue/contents/backup-watches.ts';
 import type { Queue } from '../../broker/queue/queue.ts';
 import { ANSWER_MS, RETRY_MS } from '../messages/waiting.ts';
 import type { NodeParts } from '../node-parts.ts';

@@ -17,7 +17,7 @@ import { KEYED_ID_MIN, type Message } from '../../../proto/entry/message.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { count, queueNames } from '../../base/words.ts';
 import { Refusal } from '../../broker/base/refusal.ts';
-import { LengthLimits } from '../../broker/queue/length-limits.ts';
+import { LengthLimits } from '../../broker/queue/contents/length-limits.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import { piecesOf, raiseTracking } from '../../broker/stream/copying.ts';
 import { isStream, type Stream } from '../../broker/stream/stream.ts';

@@ -1,9 +1,9 @@
 /**
- * The watches that backups keep on the queues that this node leads (`node/broker/queue/backup-watches.ts`). They are only in
+ * The watches that backups keep on the queues that this node leads (`node/broker/queue/contents/backup-watches.ts`). They are only in
  * memory, and end if their backup falls silent. A backup notices a missing watch when it reads the queue.
  */
 
-import type { BackupWatch, WatchBudget } from '../../broker/queue/backup-watches.ts';
+import type { BackupWatch, WatchBudget } from '../../broker/queue/contents/backup-watches.ts';
 import { ledQueueOf } from '../../broker/stored/internal-queues.ts';
 import type { Topology } from '../../broker/topology/topology.ts';
 

@@ -23,8 +23,8 @@ import { checkNotDefaultExchange, checkNotReserved } from '../../broker/base/nam
 import { Refusal } from '../../broker/base/refusal.ts';
 import type { DestinationType, ExchangeType } from '../../broker/exchange/exchange.ts';
 import { type ExchangeTypes, missingFeature } from '../../broker/exchange/registry.ts';
-import { checkQueueArguments, checkQueueEquivalent } from '../../broker/queue/arguments.ts';
-import { missingArgumentFeature } from '../../broker/queue/work-settings.ts';
+import { checkQueueArguments, checkQueueEquivalent } from '../../broker/queue/settings/arguments.ts';
+import { missingArgumentFeature } from '../../broker/queue/settings/work-settings.ts';
 import { alternateOf, checkExchangeEquivalent } from '../../broker/sessions/declare/declare-exchange.ts';
 import { policyProblem, userProblem } from '../../broker/topology/definition-problems.ts';
 import { checkUserName, invalidPatternText } from '../access/user-operations.ts';

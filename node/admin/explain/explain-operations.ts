@@ -19,7 +19,7 @@ import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
 import { Refusal } from '../../broker/base/refusal.ts';
 import type { Exchange } from '../../broker/exchange/exchange.ts';
 import { MessageValidator } from '../../broker/publishing/message-validator.ts';
-import { ineffectiveSettings } from '../../broker/queue/ineffective-settings.ts';
+import { ineffectiveSettings } from '../../broker/queue/settings/ineffective-settings.ts';
 import { policyProblem } from '../../broker/topology/definition-problems.ts';
 import type { Vhost } from '../../broker/topology/vhost.ts';
 import type { Report } from '../peers/peer-questions.ts';

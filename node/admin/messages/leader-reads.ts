@@ -9,7 +9,7 @@ import { withJoinedData } from '../../../proto/amqp10/plain-body.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { Slices } from '../../base/slices.ts';
 import { within } from '../../base/within.ts';
-import type { BrowsedMessage, BrowseRequest, Place, Slice } from '../../broker/queue/browser.ts';
+import type { BrowsedMessage, BrowseRequest, Place, Slice } from '../../broker/queue/inspection/browser.ts';
 import type { LocalQueue } from '../../broker/queue/local-queue.ts';
 import type { QueueReply } from '../../broker/queue/queue.ts';
 import { ledQueueOf } from '../../broker/stored/internal-queues.ts';

@@ -6,8 +6,8 @@
  */
 
 import type { Properties } from '../../../proto/amqp091/properties.ts';
-import type { Behaviour } from '../../broker/queue/behaviour.ts';
 import type { QueueReply } from '../../broker/queue/queue.ts';
+import type { Behaviour } from '../../broker/queue/settings/behaviour.ts';
 import type { ActingUser } from '../objects/user-declarations.ts';
 
 export interface Actor {

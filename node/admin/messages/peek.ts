@@ -4,7 +4,7 @@
  */
 
 import { preconditionFailed, Refusal } from '../../broker/base/refusal.ts';
-import type { Place } from '../../broker/queue/browser.ts';
+import type { Place } from '../../broker/queue/inspection/browser.ts';
 import { CHUNK_BYTES } from './leader-reads.ts';
 import { ALL_MESSAGES, type PeekedMessage, type PeekPage, type PeekRequest } from './message-operations.ts';
 import { checkSelection } from './selection.ts';

@@ -8,7 +8,7 @@ import { headersOf } from '../../../proto/amqp091/properties.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { preconditionFailed } from '../../broker/base/refusal.ts';
-import type { Place } from '../../broker/queue/browser.ts';
+import type { Place } from '../../broker/queue/inspection/browser.ts';
 import { bodyRange } from './content.ts';
 import type { Selection } from './message-operations.ts';
 

@@ -7,7 +7,7 @@ import { whenDecided } from '../../access/access.ts';
 import { notFound } from '../../broker/base/names.ts';
 import { preconditionFailed } from '../../broker/base/refusal.ts';
 import type { Session } from '../../broker/front-end/session.ts';
-import type { Place } from '../../broker/queue/browser.ts';
+import type { Place } from '../../broker/queue/inspection/browser.ts';
 import type { Queue } from '../../broker/queue/queue.ts';
 import { isStream } from '../../broker/stream/stream.ts';
 import { CHUNK_BYTES, type LeaderAnswers, type LeaderQuestion } from './leader-reads.ts';

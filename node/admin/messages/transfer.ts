@@ -13,7 +13,7 @@ import { Slices } from '../../base/slices.ts';
 import { within } from '../../base/within.ts';
 import type { AlarmBoard } from '../../broker/alarms/alarm-board.ts';
 import { Refusal } from '../../broker/base/refusal.ts';
-import type { Place } from '../../broker/queue/browser.ts';
+import type { Place } from '../../broker/queue/inspection/browser.ts';
 import { CHUNK_BYTES, type ScanAnswer, SLICE_COUNT_MAX } from './leader-reads.ts';
 import type { PeekedMessage, TransferRequest, TransferStatus } from './message-operations.ts';
 import { HEAD, type SourceQueue } from './source-queue.ts';

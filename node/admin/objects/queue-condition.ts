@@ -4,8 +4,8 @@
  */
 import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queue.ts';
 import type { QueueCounters } from '../../broker/meters/queue-counters.ts';
-import { effectiveSettings, type StreamSettings, streamSettings } from '../../broker/queue/arguments.ts';
 import type { ConsumerStatus, QueueStatus } from '../../broker/queue/queue.ts';
+import { effectiveSettings, type StreamSettings, streamSettings } from '../../broker/queue/settings/arguments.ts';
 import { queueProblem } from '../../broker/topology/definition-problems.ts';
 import type { State } from '../states.ts';
 import type { QueueRow } from './queue-row.ts';

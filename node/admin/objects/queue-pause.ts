@@ -5,8 +5,8 @@ import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
-import type { QueueSettings } from '../../broker/queue/arguments.ts';
-import { isExemptFromWork } from '../../broker/queue/work-settings.ts';
+import type { QueueSettings } from '../../broker/queue/settings/arguments.ts';
+import { isExemptFromWork } from '../../broker/queue/settings/work-settings.ts';
 import { propose } from '../metadata-proposer.ts';
 
 /** Resolves when all running nodes know the flag. @throws AdminRefusal no-queue, invalid, unavailable */

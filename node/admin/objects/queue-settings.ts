@@ -11,9 +11,9 @@ import type { EffectivePolicy } from '../../../cluster/metadata/policy-match.ts'
 import { slowerOf, stricterLimit } from '../../../cluster/metadata/work-keys.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
-import { queueArguments } from '../../broker/queue/arguments.ts';
-import { ineffectiveSettings } from '../../broker/queue/ineffective-settings.ts';
-import { workArguments } from '../../broker/queue/work-settings.ts';
+import { queueArguments } from '../../broker/queue/settings/arguments.ts';
+import { ineffectiveSettings } from '../../broker/queue/settings/ineffective-settings.ts';
+import { workArguments } from '../../broker/queue/settings/work-settings.ts';
 import { hiddenMembers } from '../hidden-values.ts';
 
 interface SourcedValue {

@@ -9,8 +9,8 @@ import { type EffectivePolicy, PolicyMatcher, type PolicySubject } from '../../.
 import { withBehaviour } from '../../../cluster/metadata/quorum-behaviour.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { count } from '../../base/words.ts';
-import { effectiveSettings } from '../../broker/queue/arguments.ts';
-import { ineffectiveSettings, isForExchanges } from '../../broker/queue/ineffective-settings.ts';
+import { effectiveSettings } from '../../broker/queue/settings/arguments.ts';
+import { ineffectiveSettings, isForExchanges } from '../../broker/queue/settings/ineffective-settings.ts';
 import { isPluginPolicyKey } from '../../broker/topology/definition-problems.ts';
 import { alternateExchangeOf } from '../../broker/topology/policies.ts';
 import { ExaminedPolicy } from '../objects/policy-verdict.ts';

@@ -9,8 +9,8 @@ import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queu
 import { findField } from '../../../proto/amqp091/field-table.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { count, duration } from '../../base/words.ts';
-import { effectiveSettings, type QueueSettings, streamSettings } from '../../broker/queue/arguments.ts';
-import { ineffectiveSettings } from '../../broker/queue/ineffective-settings.ts';
+import { effectiveSettings, type QueueSettings, streamSettings } from '../../broker/queue/settings/arguments.ts';
+import { ineffectiveSettings } from '../../broker/queue/settings/ineffective-settings.ts';
 import type { Fields } from '../objects/cluster-survey.ts';
 import { differences, effect, type Settings } from './outcome.ts';
 import type { Effect, PreviewedObject } from './preview.ts';

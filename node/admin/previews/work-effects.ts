@@ -3,8 +3,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { count, duration } from '../../base/words.ts';
-import type { QueueSettings } from '../../broker/queue/arguments.ts';
-import type { GroupSettings } from '../../broker/queue/work-settings.ts';
+import type { QueueSettings } from '../../broker/queue/settings/arguments.ts';
+import type { GroupSettings } from '../../broker/queue/settings/work-settings.ts';
 import type { Fields } from '../objects/cluster-survey.ts';
 import { effect, type Settings } from './outcome.ts';
 import type { Effect } from './preview.ts';

@@ -21,8 +21,8 @@ import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import type { ChannelStatus, ConnectionStatus } from '../../broker/front-end/front-end.ts';
 import { DROP_NAMES, DROPS } from '../../broker/meters/drops.ts';
 import type { QueueCounters } from '../../broker/meters/queue-counters.ts';
-import type { QueueSettings } from '../../broker/queue/arguments.ts';
-import { countsByPriority, returnedCount } from '../../broker/queue/backlog-figures.ts';
+import { countsByPriority, returnedCount } from '../../broker/queue/inspection/backlog-figures.ts';
+import { type QueueParts, unknownStatus } from '../../broker/queue/inspection/queue-status.ts';
 import {
   type ConsumerStatus,
   messageBytesOf,
@@ -31,7 +31,7 @@ import {
   type QueueStatus,
   type WorkStatus,
 } from '../../broker/queue/queue.ts';
-import { type QueueParts, unknownStatus } from '../../broker/queue/queue-status.ts';
+import type { QueueSettings } from '../../broker/queue/settings/arguments.ts';
 import type { StreamStatus } from '../../broker/queue/stream-types.ts';
 import { ledQueueOf } from '../../broker/stored/internal-queues.ts';
 import { exchangeProblem, queueProblem } from '../../broker/topology/definition-problems.ts';

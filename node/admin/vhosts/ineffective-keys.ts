@@ -9,7 +9,7 @@ import {
   ineffectiveSettings,
   isForExchanges,
   whyNeverEffective,
-} from '../../broker/queue/ineffective-settings.ts';
+} from '../../broker/queue/settings/ineffective-settings.ts';
 
 const NAMES_MAX = 3;
 

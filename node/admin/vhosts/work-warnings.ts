@@ -3,7 +3,7 @@ import { type PolicyDefinition, rowKey } from '../../../cluster/metadata/definit
 import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queue.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { count } from '../../base/words.ts';
-import type { QueueSettings } from '../../broker/queue/arguments.ts';
+import type { QueueSettings } from '../../broker/queue/settings/arguments.ts';
 
 const NAMED_MAX = 3;
 const NOT_FOR_SUBSCRIBERS = ['delayed-retry-type', 'message-group-by', 'max-unacked', 'delivery-rate'];

@@ -23,8 +23,7 @@ import { pooledRandom } from '../../../proto/base/random-pool.ts';
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import { Refusal } from '../../broker/base/refusal.ts';
 import { REPLY_NAME } from '../../broker/front-end/reply-to.ts';
-import { behaviourOf } from '../../broker/queue/behaviour.ts';
-import { type ConsumerArguments, readConsumerArguments } from '../../broker/queue/consumer-arguments.ts';
+import { type ConsumerArguments, readConsumerArguments } from '../../broker/queue/consumers/consumer-arguments.ts';
 import {
   type HolderId,
   type Queue,
@@ -32,6 +31,7 @@ import {
   type QueueReplySink,
   SettleOutcome,
 } from '../../broker/queue/queue.ts';
+import { behaviourOf } from '../../broker/queue/settings/behaviour.ts';
 import type { StreamConsuming } from '../../broker/queue/stream-types.ts';
 import { streamConsumingOf } from '../../broker/stream/consuming.ts';
 import { isStream } from '../../broker/stream/stream.ts';

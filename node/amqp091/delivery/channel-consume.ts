@@ -14,7 +14,6 @@ import { MethodId } from '../../../proto/amqp091/methods.generated.ts';
 import { LazyMap, LazySet } from '../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import { behaviourOf } from '../../broker/queue/behaviour.ts';
 import {
   FAILURE,
   type HolderId,
@@ -23,6 +22,7 @@ import {
   type ReleaseCause,
   SettleOutcome,
 } from '../../broker/queue/queue.ts';
+import { behaviourOf } from '../../broker/queue/settings/behaviour.ts';
 import {
   DeliveryTags,
   SETTLES_PER_TURN_MAX,

@@ -20,7 +20,7 @@ import {
   writeHeaderFrame,
 } from '../../../proto/amqp091/frame-writer.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import type { Behaviour } from '../../broker/queue/behaviour.ts';
+import type { Behaviour } from '../../broker/queue/settings/behaviour.ts';
 import { LARGE_BUFFER_BYTES } from '../../network/output/buffer-pool.ts';
 import type { Outbox } from '../../network/output/outbox.ts';
 import { withDeliveryCount } from './delivery-count.ts';

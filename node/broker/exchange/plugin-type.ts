@@ -11,7 +11,7 @@ import { compareBindings } from '../../../cluster/metadata/binding-order.ts';
 import type { BindingDefinition, ExchangeDefinition } from '../../../cluster/metadata/definitions.ts';
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import { preconditionFailed } from '../base/refusal.ts';
-import type { EffectivePolicy } from '../queue/queue.ts';
+import type { EffectivePolicy } from '../queue/settings/arguments.ts';
 import type { Binding } from './binding.ts';
 import { createIndex } from './binding-index.ts';
 import {

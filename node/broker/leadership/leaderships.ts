@@ -12,8 +12,9 @@ import { AddressCache } from '../../../proto/entry/address-cache.ts';
 import type { QueueClient } from '../proxy/queue-client.ts';
 import type { QueueContext } from '../queue/context.ts';
 import { LocalQueue } from '../queue/local-queue.ts';
-import { type EffectivePolicy, type QueueReply, UNREACHABLE_MS_MAX } from '../queue/queue.ts';
+import { type QueueReply, UNREACHABLE_MS_MAX } from '../queue/queue.ts';
 import { createQueue } from '../queue/registry.ts';
+import type { EffectivePolicy } from '../queue/settings/arguments.ts';
 import { StreamLeader } from '../stream/stream-leader.ts';
 import { Leadership, type NodeState } from './leadership.ts';
 

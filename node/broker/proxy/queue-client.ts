@@ -27,15 +27,14 @@ import type { Carrier, QueuePath } from '../calls/carrier.ts';
 import { REMOVE_IF_EMPTY, REMOVE_IF_UNUSED, TOUCH_DECLARED } from '../calls/questions.ts';
 import { isTakenOver } from '../calls/taken-over.ts';
 import type { QueueCounters } from '../meters/queue-counters.ts';
-import { effectiveSettings, type QueueSettings } from '../queue/arguments.ts';
 import type { QueueOwner } from '../queue/context.ts';
-import { removeWithoutLeader } from '../queue/forced-removal.ts';
+import { unknownStatus } from '../queue/inspection/queue-status.ts';
+import { removeWithoutLeader } from '../queue/lifecycle/forced-removal.ts';
 import type { LedQueue, LiveQueue } from '../queue/live-queue.ts';
 import {
   type ConsumerSink,
   type ConsumerStatus,
   type CreditQuestion,
-  type EffectivePolicy,
   type HolderId,
   type Modification,
   PublishOutcome,
@@ -48,7 +47,7 @@ import {
   type SettleOutcome,
   type SubscribeRequest,
 } from '../queue/queue.ts';
-import { unknownStatus } from '../queue/queue-status.ts';
+import { type EffectivePolicy, effectiveSettings, type QueueSettings } from '../queue/settings/arguments.ts';
 import type { StreamQuestion } from '../stream/questions.ts';
 import { ParkedQuestions } from './parked-questions.ts';
 import { type FlowOwner, PublishFlow } from './publish-flow.ts';

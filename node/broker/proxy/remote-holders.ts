@@ -24,7 +24,7 @@ import {
   SettleOutcome,
   type SubscribeRequest,
 } from '../queue/queue.ts';
-import { isRejectRetried } from '../queue/retry-rules.ts';
+import { isRejectRetried } from '../queue/requeue/retry-rules.ts';
 import type { QueueClient } from './queue-client.ts';
 import { RemoteHolder } from './remote-holder.ts';
 import type { RemoteAsker } from './remote-leader.ts';

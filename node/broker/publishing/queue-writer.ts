@@ -28,9 +28,9 @@ import type { PeerAlarms, PeerAlarmWatcher, PeerBlock } from '../alarms/peer-ala
 import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
 import type { QueueDestination } from '../exchange/binding.ts';
 import { type PublisherSink, PublishResult } from '../front-end/session.ts';
-import { deadLettersRefused } from '../queue/arguments.ts';
-import { DEAD_LETTERS_BYTES_MAX, DEAD_LETTERS_COUNT_MAX } from '../queue/pending-dead-letters.ts';
+import { DEAD_LETTERS_BYTES_MAX, DEAD_LETTERS_COUNT_MAX } from '../queue/dead-letters/pending-dead-letters.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts';
+import { deadLettersRefused } from '../queue/settings/arguments.ts';
 import { UnusableQueue } from '../queue/unusable-queue.ts';
 import { ConfirmTracker } from './confirm-tracker.ts';
 import { PublishTarget } from './publish-target.ts';

@@ -14,12 +14,12 @@ import { Bound } from '../../../cluster/replication/bound.ts';
 import type { BoundUser, DeliveryBound } from '../../../cluster/replication/delivery-bound.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { LogBarrier, QueueLog } from '../../../storage/messages/message-store.ts';
+import type { Scheduler } from './consumers/scheduler.ts';
+import type { Waiters } from './consumers/waiters.ts';
 import type { ClusterFacts } from './context.ts';
+import type { ReadyLane } from './lanes/ready-lane.ts';
+import type { ReadyLanes } from './lanes/ready-lanes.ts';
 import type { Queue } from './queue.ts';
-import type { ReadyLane } from './ready-lane.ts';
-import type { ReadyLanes } from './ready-lanes.ts';
-import type { Scheduler } from './scheduler.ts';
-import type { Waiters } from './waiters.ts';
 
 interface PlannedQueue extends Queue {
   readonly contents: {

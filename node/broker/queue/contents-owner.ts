@@ -1,7 +1,7 @@
 /** What `Contents` and its parts ask of their queue. */
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import type { ReadyLane } from './lanes/ready-lane.ts';
 import type { Queue } from './queue.ts';
-import type { ReadyLane } from './ready-lane.ts';
 
 /** The stored messages of a lane, including unsettled ones. It may be empty although more messages follow. */
 export interface LogSlice {

@@ -11,9 +11,9 @@ import type { SegmentStore } from '../../../storage/segments/segment-store.ts';
 import type { Deadlines } from '../base/deadlines.ts';
 import type { BrokerMeters } from '../meters/broker-meters.ts';
 import type { DeathReason } from '../meters/drops.ts';
-import type { AsideBudget } from './aside-budget.ts';
-import type { DeliveryBudget } from './delivery-budget.ts';
-import type { FirstReads } from './first-reads.ts';
+import type { AsideBudget } from './budgets/aside-budget.ts';
+import type { DeliveryBudget } from './budgets/delivery-budget.ts';
+import type { FirstReads } from './budgets/first-reads.ts';
 import type { PublishSink, Queue } from './queue.ts';
 
 export interface DeadLetterSink {

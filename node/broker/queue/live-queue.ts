@@ -6,8 +6,8 @@
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { LogBarrier } from '../../../storage/messages/message-store.ts';
-import type { QueueSettings } from './arguments.ts';
-import type { EffectivePolicy, Queue } from './queue.ts';
+import type { Queue } from './queue.ts';
+import type { EffectivePolicy, QueueSettings } from './settings/arguments.ts';
 
 export interface LiveQueue extends Queue {
   /** True if this node leads the queue. */

@@ -19,25 +19,28 @@ import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { LogBarrier } from '../../../storage/messages/message-store.ts';
 import { Refusal } from '../base/refusal.ts';
 import { QueueCounters } from '../meters/queue-counters.ts';
-import { effectiveSettings, type QueueSettings } from './arguments.ts';
 import { BoundPlanner } from './bound-planner.ts';
-import { type BrowseRequest, Browser } from './browser.ts';
-import { ConsumerCapacity } from './capacity.ts';
-import { ackTimeoutOf } from './consumer-arguments.ts';
-import { Contents } from './contents.ts';
+import { DeliveryBudget } from './budgets/delivery-budget.ts';
+import { ackTimeoutOf } from './consumers/consumer-arguments.ts';
+import { QueueConsumer, Scheduler } from './consumers/scheduler.ts';
+import { type Holder, RETURNS_PER_TURN_MAX, Unsettled } from './consumers/unsettled.ts';
+import { type GetQueue, Waiters } from './consumers/waiters.ts';
+import { Contents } from './contents/contents.ts';
 import type { ContentsOwner, LogRequest } from './contents-owner.ts';
 import type { QueueContext } from './context.ts';
-import { carryTransient } from './conversion.ts';
-import { CreditQuestions } from './credit-questions.ts';
-import { DeliveryBudget } from './delivery-budget.ts';
-import { Dispatcher } from './dispatcher.ts';
-import { Lifetime, type LifetimeQueue } from './lifetime.ts';
+import { ConsumerCapacity } from './delivery/capacity.ts';
+import { CreditQuestions } from './delivery/credit-questions.ts';
+import { Dispatcher } from './delivery/dispatcher.ts';
+import { type BrowseRequest, Browser } from './inspection/browser.ts';
+import { consumersOf, type QueueParts, statusOf } from './inspection/queue-status.ts';
+import { carryTransient } from './lifecycle/conversion.ts';
+import { Lifetime, type LifetimeQueue } from './lifecycle/lifetime.ts';
+import { QueueTimers, type TimedQueue } from './lifecycle/timers.ts';
 import type { LedQueue } from './live-queue.ts';
 import {
   type ConsumerSink,
   type ConsumerStatus,
   type CreditQuestion,
-  type EffectivePolicy,
   type HolderId,
   type Modification,
   PublishOutcome,
@@ -50,13 +53,9 @@ import {
   SettleOutcome,
   type SubscribeRequest,
 } from './queue.ts';
-import { consumersOf, type QueueParts, statusOf } from './queue-status.ts';
-import { RETURNS_PER_TURN_MAX, ReleasedMessages } from './released-messages.ts';
-import { QueueConsumer, Scheduler } from './scheduler.ts';
-import { QueueTimers, type TimedQueue } from './timers.ts';
-import type { QueueTypeRules } from './type-rules.ts';
-import { type Holder, Unsettled } from './unsettled.ts';
-import { type GetQueue, Waiters } from './waiters.ts';
+import { ReleasedMessages } from './requeue/released-messages.ts';
+import { type EffectivePolicy, effectiveSettings, type QueueSettings } from './settings/arguments.ts';
+import type { QueueTypeRules } from './settings/type-rules.ts';
 
 export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, TimedQueue, GetQueue, QueueParts {
   readonly id: number;

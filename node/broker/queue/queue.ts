@@ -23,8 +23,8 @@ import type { Message } from '../../../proto/entry/message.ts';
 import type { CreditQuestion, Modification, ReleaseCause } from '../../../proto/peer/queue-frames.ts';
 import type { Refusal } from '../base/refusal.ts';
 import type { QueueCounters } from '../meters/queue-counters.ts';
-import type { AsideLimit } from './aside-budget.ts';
-import type { Behaviour } from './behaviour.ts';
+import type { AsideLimit } from './budgets/aside-budget.ts';
+import type { Behaviour } from './settings/behaviour.ts';
 import type { StreamConsumerStatus, StreamConsuming, StreamStatus } from './stream-types.ts';
 
 export type { CreditQuestion, Modification, ReleaseCause };
@@ -368,6 +368,3 @@ export interface Queue {
   status(): QueueStatus;
   consumers(): readonly ConsumerStatus[];
 }
-
-/** The definition of the policy that applies, merged with the operator policy. Null if no policy applies. */
-export type EffectivePolicy = Readonly<Record<string, unknown>> | null;

@@ -3,8 +3,8 @@ import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { QueueContext } from './context.ts';
 import type { LiveQueue } from './live-queue.ts';
 import { LocalQueue } from './local-queue.ts';
-import type { EffectivePolicy } from './queue.ts';
-import { CLASSIC_RULES, QUORUM_RULES } from './type-rules.ts';
+import type { EffectivePolicy } from './settings/arguments.ts';
+import { CLASSIC_RULES, QUORUM_RULES } from './settings/type-rules.ts';
 
 export const QUEUE_TYPES: readonly string[] = ['classic', 'quorum', 'stream'] satisfies QueueDefinition['type'][];
 

@@ -7,14 +7,13 @@ import { resourceText } from '../../../proto/base/resource-text.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { Refusal } from '../base/refusal.ts';
 import { QueueCounters } from '../meters/queue-counters.ts';
-import { effectiveSettings, type QueueSettings } from './arguments.ts';
 import type { QueueOwner } from './context.ts';
-import { removeWithoutLeader } from './forced-removal.ts';
+import { unknownStatus } from './inspection/queue-status.ts';
+import { removeWithoutLeader } from './lifecycle/forced-removal.ts';
 import type { LiveQueue } from './live-queue.ts';
 import {
   type ConsumerSink,
   type ConsumerStatus,
-  type EffectivePolicy,
   PublishOutcome,
   type PublishSink,
   type QueueReplySink,
@@ -22,7 +21,7 @@ import {
   type RemoveConditions,
   type SubscribeRequest,
 } from './queue.ts';
-import { unknownStatus } from './queue-status.ts';
+import { type EffectivePolicy, effectiveSettings, type QueueSettings } from './settings/arguments.ts';
 
 export class UnusableQueue implements LiveQueue {
   readonly id: number;

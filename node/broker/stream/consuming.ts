@@ -5,7 +5,7 @@ import { resourceText } from '../../../proto/base/resource-text.ts';
 import { ageMsOf } from '../../../proto/stream/age.ts';
 import { valueText } from '../base/field-values.ts';
 import { preconditionFailed } from '../base/refusal.ts';
-import { integerOf } from '../queue/argument-checks.ts';
+import { integerOf } from '../queue/settings/argument-checks.ts';
 import type { StreamConsuming, StreamStart } from '../queue/stream-types.ts';
 import { STREAM_NAME_BYTES_MAX } from './stream.ts';
 

@@ -11,12 +11,10 @@ import type { Message } from '../../../proto/entry/message.ts';
 import type { Chunk } from '../../../proto/stream/chunk.ts';
 import { Refusal } from '../base/refusal.ts';
 import type { QueueCounters } from '../meters/queue-counters.ts';
-import { type QueueSettings, streamSettings } from '../queue/arguments.ts';
 import {
   type ConsumerSink,
   type ConsumerStatus,
   type CreditQuestion,
-  type EffectivePolicy,
   type HolderId,
   PublishOutcome,
   type PublishSink,
@@ -25,6 +23,7 @@ import {
   type RemoveConditions,
   type SubscribeRequest,
 } from '../queue/queue.ts';
+import { type EffectivePolicy, type QueueSettings, streamSettings } from '../queue/settings/arguments.ts';
 import type { StreamStart, StreamStatus } from '../queue/stream-types.ts';
 import { Appender, type AppenderOwner } from './appender.ts';
 import { Cursor } from './cursor.ts';

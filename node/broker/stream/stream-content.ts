@@ -21,7 +21,7 @@ import {
 } from '../../../proto/stream/entry.ts';
 import { type Checkpoint, readCheckpoint, Tracking } from '../../../proto/stream/tracking.ts';
 import type { StreamLog } from '../../../storage/segments/stream-log.ts';
-import type { StreamSettings } from '../queue/arguments.ts';
+import type { StreamSettings } from '../queue/settings/arguments.ts';
 import type { StreamStart, StreamStatus } from '../queue/stream-types.ts';
 import { type EntriesRead, EntryReader, Unreadable, unreadableAt } from './entry-reader.ts';
 import type { Place, StreamEnd } from './questions.ts';

@@ -14,13 +14,13 @@ import type { StreamLog } from '../../../storage/segments/stream-log.ts';
 import type { DeadlineItem } from '../base/deadlines.ts';
 import { Refusal, UnmetCondition } from '../base/refusal.ts';
 import { QueueCounters } from '../meters/queue-counters.ts';
-import { effectiveSettings, type QueueSettings, streamSettings } from '../queue/arguments.ts';
+import { QUESTION_MS_MAX } from '../queue/consumers/waiters.ts';
 import type { QueueContext } from '../queue/context.ts';
+import { unknownStatus } from '../queue/inspection/queue-status.ts';
 import {
   type CancelReason,
   type ConsumerSink,
   type ConsumerStatus,
-  type EffectivePolicy,
   type HolderId,
   PublishOutcome,
   type PublishSink,
@@ -30,8 +30,12 @@ import {
   type RemoveConditions,
   type SubscribeRequest,
 } from '../queue/queue.ts';
-import { unknownStatus } from '../queue/queue-status.ts';
-import { QUESTION_MS_MAX } from '../queue/waiters.ts';
+import {
+  type EffectivePolicy,
+  effectiveSettings,
+  type QueueSettings,
+  streamSettings,
+} from '../queue/settings/arguments.ts';
 import { leaseMsOf } from './groups.ts';
 import {
   type Answers,

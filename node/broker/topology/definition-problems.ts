@@ -19,9 +19,9 @@ import { resourceText } from '../../../proto/base/resource-text.ts';
 import { hashMistake } from '../../access/password-hash.ts';
 import { Refusal } from '../base/refusal.ts';
 import type { ExchangeTypes } from '../exchange/registry.ts';
-import { checkQueueArguments } from '../queue/arguments.ts';
-import { ineffectiveSettings } from '../queue/ineffective-settings.ts';
 import { QUEUE_TYPES } from '../queue/registry.ts';
+import { checkQueueArguments } from '../queue/settings/arguments.ts';
+import { ineffectiveSettings } from '../queue/settings/ineffective-settings.ts';
 
 /** Tables whose rows can have a problem, with the check of a row. */
 export const definitionChecks: {

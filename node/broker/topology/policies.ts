@@ -9,7 +9,7 @@ import { findField } from '../../../proto/amqp091/field-table.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { QueueDestination } from '../exchange/binding.ts';
 import type { Exchange } from '../exchange/exchange.ts';
-import type { EffectivePolicy } from '../queue/queue.ts';
+import type { EffectivePolicy } from '../queue/settings/arguments.ts';
 import type { Vhost } from './vhost.ts';
 
 export interface PolicySource {

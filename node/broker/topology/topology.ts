@@ -28,7 +28,7 @@ import type { ExchangeTypes } from '../exchange/registry.ts';
 import { UnknownExchangeType } from '../exchange/unknown-type.ts';
 import type { ReplyDirectory } from '../front-end/reply-to.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
-import type { EffectivePolicy } from '../queue/queue.ts';
+import type { EffectivePolicy } from '../queue/settings/arguments.ts';
 import { alternateExchangeOf, type Policies } from './policies.ts';
 import { Vhost } from './vhost.ts';
 

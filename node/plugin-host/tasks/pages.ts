@@ -4,7 +4,7 @@ import { Address } from '../../../proto/entry/address.ts';
 import { labelOf, unwrap, wrap } from '../../../proto/entry/envelope.ts';
 import { joinedMessage, NO_PARTS } from '../../../proto/entry/message.ts';
 import type { Broker } from '../../broker/broker.ts';
-import type { Slice } from '../../broker/queue/browser.ts';
+import type { Slice } from '../../broker/queue/inspection/browser.ts';
 import type { Queue } from '../../broker/queue/queue.ts';
 import { ledQueueOf } from '../../broker/stored/internal-queues.ts';
 import { replyTo } from '../../network/consuming/ask-queue.ts';

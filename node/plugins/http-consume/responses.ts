@@ -10,7 +10,7 @@ import type { PayloadEncoding } from '../../admin/messages/content.ts';
 import { deliveryFields, messageJson, messageJsonPieces, PIECE_BYTES } from '../../admin/messages/message-json.ts';
 import type { Slices } from '../../base/slices.ts';
 import type { Refusal } from '../../broker/base/refusal.ts';
-import { behaviourOf } from '../../broker/queue/behaviour.ts';
+import { behaviourOf } from '../../broker/queue/settings/behaviour.ts';
 import type { HttpConsumer } from './consumer.ts';
 import { tokenText } from './tokens.ts';
 

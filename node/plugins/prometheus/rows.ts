@@ -10,7 +10,7 @@ import type { ReplicasStatus } from '../../../cluster/replicas/replicas-status.t
 import type { Exchange } from '../../broker/exchange/exchange.ts';
 import type { ChannelStatus, ClientConnection } from '../../broker/front-end/front-end.ts';
 import { DEFAULT_PROTOCOL } from '../../broker/meters/broker-meters.ts';
-import { oldestMessageMs } from '../../broker/queue/backlog-figures.ts';
+import { oldestMessageMs } from '../../broker/queue/inspection/backlog-figures.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import type { QueueStatus } from '../../broker/queue/queue.ts';
 import { ledQueueOf } from '../../broker/stored/internal-queues.ts';

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { explainQueue } from '../../../node/admin/explain/queue/explain-queue.ts';
 import type { QueueState } from '../../../node/admin/explain/queue/queue-state.ts';
+import { NO_WORK } from '../../../node/broker/queue/inspection/queue-status.ts';
 import type { WorkStatus } from '../../../node/broker/queue/queue.ts';
-import { NO_WORK } from '../../../node/broker/queue/queue-status.ts';
 import { consumer, healthy, numbers, settings } from './queue-states.ts';
 
 const work = (change: Partial<WorkStatus>, ready = 100) => ({

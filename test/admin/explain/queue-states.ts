@@ -1,6 +1,6 @@
 /** Builds the states that the rules of `explain queue` examine. */
 import type { ConsumerState, QueueNumbers, QueueState } from '../../../node/admin/explain/queue/queue-state.ts';
-import { effectiveSettings, type QueueSettings } from '../../../node/broker/queue/arguments.ts';
+import { effectiveSettings, type QueueSettings } from '../../../node/broker/queue/settings/arguments.ts';
 
 export const noSettings = effectiveSettings({ arguments: [] } as never, null); // only the arguments are read
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type ConfirmChannel, type ConsumeMessage, connect } from 'amqplib';
-import { LoopDetector } from '../../../node/broker/queue/loop-detector.ts';
+import { LoopDetector } from '../../../node/broker/queue/requeue/loop-detector.ts';
 import { fill, numbers, startWithChannel } from '../../plugins/management/messages/support.ts';
 import { eventually } from '../../support/wait-for.ts';
 import { findingsOf, requeue } from './support.ts';

@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import { RETRY_MS } from '../../../node/broker/dead-letter/dead-letter-writer.ts';
 import type { DeathReason } from '../../../node/broker/meters/drops.ts';
-import { DEAD_LETTERS_COUNT_MAX } from '../../../node/broker/queue/pending-dead-letters.ts';
+import { DEAD_LETTERS_COUNT_MAX } from '../../../node/broker/queue/dead-letters/pending-dead-letters.ts';
 import { PublishOutcome } from '../../../node/broker/queue/queue.ts';
 import { randomType } from '../../../node/plugins/random/exchange.ts';
 import { type FieldTable, type FieldValue, findField } from '../../../proto/amqp091/field-table.ts';

@@ -10,7 +10,7 @@ import type { DeadlineItem } from '../../../node/broker/base/deadlines.ts';
 import type { Carrier } from '../../../node/broker/calls/carrier.ts';
 import { Leadership } from '../../../node/broker/leadership/leadership.ts';
 import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
-import { NO_WORK_SETTINGS } from '../../../node/broker/queue/work-settings.ts';
+import { NO_WORK_SETTINGS } from '../../../node/broker/queue/settings/work-settings.ts';
 import type { ServedHolder } from '../../../node/broker/serving/served-holder.ts';
 import { ServedPeer, type ServedPeerContext } from '../../../node/broker/serving/served-peer.ts';
 import type { PositionSet } from '../../../proto/base/position-set.ts';

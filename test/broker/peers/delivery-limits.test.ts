@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
-import { IMPLICIT_PREFETCH, unsettledMaxOf } from '../../../node/broker/queue/delivery-budget.ts';
+import { IMPLICIT_PREFETCH, unsettledMaxOf } from '../../../node/broker/queue/budgets/delivery-budget.ts';
 import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { SHARED_BYTES_MAX, WINDOW_BYTES_MIN } from '../../../node/broker/serving/delivery-window.ts';
 import { tableOf } from '../../support/queues/test-bench.ts';

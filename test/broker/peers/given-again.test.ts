@@ -10,7 +10,7 @@ import { Leadership } from '../../../node/broker/leadership/leadership.ts';
 import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
 import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
-import { NO_WORK_SETTINGS } from '../../../node/broker/queue/work-settings.ts';
+import { NO_WORK_SETTINGS } from '../../../node/broker/queue/settings/work-settings.ts';
 import { type ServedClients, ServedHolder } from '../../../node/broker/serving/served-holder.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 

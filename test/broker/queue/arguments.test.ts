@@ -12,7 +12,7 @@ import {
   type QueueTypeName,
   queueArguments,
   queueTypeOf,
-} from '../../../node/broker/queue/arguments.ts';
+} from '../../../node/broker/queue/settings/arguments.ts';
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
 import { definitionOf, tableOf } from '../../support/queues/test-bench.ts';
 

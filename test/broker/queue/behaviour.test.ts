@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BEHAVIOUR_PARAMETER, type BehaviourName } from '../../../cluster/metadata/quorum-behaviour.ts';
-import type { Place, Slice } from '../../../node/broker/queue/browser.ts';
+import type { Place, Slice } from '../../../node/broker/queue/inspection/browser.ts';
 import { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
 import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { type BenchOptions, bodyOf, SUBSCRIBE_DEFAULTS, TestBench } from '../../support/queues/test-bench.ts';

@@ -1,7 +1,12 @@
 /** Browses and removes ready messages while the queue pages, delivers and requeues. A plain list is the reference. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type BrowseRequest, type Place, SLICE_BYTES_MAX, type Slice } from '../../../node/broker/queue/browser.ts';
+import {
+  type BrowseRequest,
+  type Place,
+  SLICE_BYTES_MAX,
+  type Slice,
+} from '../../../node/broker/queue/inspection/browser.ts';
 import { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
 import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { bodyOf, TestBench } from '../../support/queues/test-bench.ts';

@@ -2,8 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { DeadLetters } from '../../../node/broker/queue/context.ts';
-import { InTransit } from '../../../node/broker/queue/in-transit.ts';
-import { type DeadLetterOwner, PendingDeadLetters } from '../../../node/broker/queue/pending-dead-letters.ts';
+import {
+  type DeadLetterOwner,
+  PendingDeadLetters,
+} from '../../../node/broker/queue/dead-letters/pending-dead-letters.ts';
+import { InTransit } from '../../../node/broker/queue/lanes/in-transit.ts';
 import type { Queue } from '../../../node/broker/queue/queue.ts';
 import { QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 import { message } from '../support/messages.ts';

@@ -1,8 +1,8 @@
 /** The keys of message groups. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { GroupKey, NO_KEY } from '../../../node/broker/queue/group-key.ts';
-import type { GroupSettings } from '../../../node/broker/queue/work-settings.ts';
+import { GroupKey, NO_KEY } from '../../../node/broker/queue/groups/group-key.ts';
+import type { GroupSettings } from '../../../node/broker/queue/settings/work-settings.ts';
 import type { FieldValue } from '../../../proto/amqp091/field-table.ts';
 import { type MessageOptions, message } from '../support/messages.ts';
 

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AsideBudget } from '../../../node/broker/queue/aside-budget.ts';
+import { AsideBudget } from '../../../node/broker/queue/budgets/aside-budget.ts';
 import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
 import { SettleOutcome, type SubscribeRequest } from '../../../node/broker/queue/queue.ts';
 import { Random } from '../../fuzz/core/random.ts';

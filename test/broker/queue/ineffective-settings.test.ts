@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { FEATURE_LEVEL, levelOf } from '../../../cluster/metadata/features.ts';
 import { MetadataState } from '../../../cluster/metadata/state.ts';
-import { ineffectiveSettings, whyNeverEffective } from '../../../node/broker/queue/ineffective-settings.ts';
+import { ineffectiveSettings, whyNeverEffective } from '../../../node/broker/queue/settings/ineffective-settings.ts';
 import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
 import { node, queue, REPLICATED_ON_A } from '../../cluster/builders.ts';
 

@@ -1,7 +1,7 @@
 /** Only the first messages that wait for a copy have their content in memory. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PendingCopies } from '../../../node/broker/queue/pending-copies.ts';
+import { PendingCopies } from '../../../node/broker/queue/requeue/pending-copies.ts';
 import { type QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 import { message } from '../support/messages.ts';
 

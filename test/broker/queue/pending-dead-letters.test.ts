@@ -1,7 +1,7 @@
 /** Many dead letters at once: the limit on those in flight, and back-pressure on publishers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DEAD_LETTERS_COUNT_MAX } from '../../../node/broker/queue/pending-dead-letters.ts';
+import { DEAD_LETTERS_COUNT_MAX } from '../../../node/broker/queue/dead-letters/pending-dead-letters.ts';
 import { SettleOutcome, WAITING_ANNOTATIONS_BYTES_MAX } from '../../../node/broker/queue/queue.ts';
 import { messageOf, TestBench } from '../../support/queues/test-bench.ts';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { PositionMap, SHARD_SPAN } from '../../../node/broker/queue/position-map.ts';
+import { PositionMap, SHARD_SPAN } from '../../../node/broker/queue/collections/position-map.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 
 function itemAt(position: number, deliveredAtMs = 0): QueuedMessage {

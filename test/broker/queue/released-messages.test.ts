@@ -1,7 +1,7 @@
 /** The unsettled messages of a closed consumer are requeued over several turns, without a change of order. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RETURNS_PER_TURN_MAX } from '../../../node/broker/queue/released-messages.ts';
+import { RETURNS_PER_TURN_MAX } from '../../../node/broker/queue/consumers/unsettled.ts';
 import { bodyOf, TestBench } from '../../support/queues/test-bench.ts';
 
 const COUNT = 2 * RETURNS_PER_TURN_MAX + 500;

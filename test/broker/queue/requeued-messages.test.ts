@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { RequeuedMessages, RUNS_MAX } from '../../../node/broker/queue/requeued-messages.ts';
+import { RequeuedMessages, RUNS_MAX } from '../../../node/broker/queue/lanes/requeued-messages.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 
 function itemAt(position: number): QueuedMessage {

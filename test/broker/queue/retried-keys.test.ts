@@ -1,7 +1,7 @@
 /** What a queue remembers of a message with an idempotency key that is retried every half hour. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DuplicatePublishes } from '../../../node/broker/queue/duplicate-publishes.ts';
+import { DuplicatePublishes } from '../../../node/broker/queue/publishes/duplicate-publishes.ts';
 import type { Queue } from '../../../node/broker/queue/queue.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import { plainMessage } from '../../../proto/entry/message.ts';

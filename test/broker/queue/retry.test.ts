@@ -1,8 +1,8 @@
 /** Returns in place and delayed retries on one leader. The tests control the clock and the commits. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AsideBudget, asideMaxOf } from '../../../node/broker/queue/aside-budget.ts';
-import type { Place, Slice } from '../../../node/broker/queue/browser.ts';
+import { AsideBudget, asideMaxOf } from '../../../node/broker/queue/budgets/aside-budget.ts';
+import type { Place, Slice } from '../../../node/broker/queue/inspection/browser.ts';
 import { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
 import {
   FAILURE,

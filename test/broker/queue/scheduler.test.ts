@@ -1,8 +1,8 @@
 /** The choice of the consumer for the next message. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { QueueConsumer, Scheduler } from '../../../node/broker/queue/consumers/scheduler.ts';
 import { SettleOutcome, type SubscribeRequest } from '../../../node/broker/queue/queue.ts';
-import { QueueConsumer, Scheduler } from '../../../node/broker/queue/scheduler.ts';
 import { FakeConsumer, TestBench } from '../../support/queues/test-bench.ts';
 
 interface Case {

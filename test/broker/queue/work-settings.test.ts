@@ -9,7 +9,7 @@ import { PolicyOperations } from '../../../node/admin/vhosts/policy-operations.t
 import { MetadataWarnings } from '../../../node/alarms/metadata-warnings.ts';
 import { Warnings } from '../../../node/alarms/warnings.ts';
 import { ExchangeTypes } from '../../../node/broker/exchange/registry.ts';
-import { effectiveSettings, type QueueSettings } from '../../../node/broker/queue/arguments.ts';
+import { effectiveSettings, type QueueSettings } from '../../../node/broker/queue/settings/arguments.ts';
 import { silentLog } from '../../../node/logging/log.ts';
 import { policy } from '../../cluster/builders.ts';
 import { definitionOf, tableOf } from '../../support/queues/test-bench.ts';

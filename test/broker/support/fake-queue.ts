@@ -1,11 +1,9 @@
 /** A queue that records its calls. The test chooses the answers to publishes and requests, and when they arrive. */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { QueueCounters } from '../../../node/broker/meters/queue-counters.ts';
-import { effectiveSettings, type QueueSettings } from '../../../node/broker/queue/arguments.ts';
 import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import {
   type ConsumerSink,
-  type EffectivePolicy,
   type HolderId,
   PublishOutcome,
   type PublishSink,
@@ -15,6 +13,11 @@ import {
   type SettleOutcome,
   type SubscribeRequest,
 } from '../../../node/broker/queue/queue.ts';
+import {
+  type EffectivePolicy,
+  effectiveSettings,
+  type QueueSettings,
+} from '../../../node/broker/queue/settings/arguments.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 
 export interface Taken {

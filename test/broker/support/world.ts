@@ -19,8 +19,8 @@ import type {
 } from '../../../node/broker/front-end/session.ts';
 import { RemotePeers } from '../../../node/broker/peers/remote-peers.ts';
 import type { QueueContext } from '../../../node/broker/queue/context.ts';
-import type { EffectivePolicy } from '../../../node/broker/queue/queue.ts';
 import { createQueue } from '../../../node/broker/queue/registry.ts';
+import type { EffectivePolicy } from '../../../node/broker/queue/settings/arguments.ts';
 import type { PolicySource } from '../../../node/broker/topology/policies.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';

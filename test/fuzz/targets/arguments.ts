@@ -3,14 +3,14 @@ import assert from 'node:assert/strict';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { Refusal } from '../../../node/broker/base/refusal.ts';
 import { checkHeadersBinding, headersPattern, isMatch } from '../../../node/broker/exchange/headers.ts';
+import { readConsumerArguments } from '../../../node/broker/queue/consumers/consumer-arguments.ts';
 import {
   checkQueueArguments,
   checkQueueEquivalent,
   effectiveSettings,
   queueArguments,
   queueTypeOf,
-} from '../../../node/broker/queue/arguments.ts';
-import { readConsumerArguments } from '../../../node/broker/queue/consumer-arguments.ts';
+} from '../../../node/broker/queue/settings/arguments.ts';
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
 import { decodeTable, encodeTable } from '../../../proto/amqp091/field-table-codec.ts';
 import * as build from '../../cluster/builders.ts';

@@ -11,7 +11,7 @@ import { TABLE_NAMES } from '../../../cluster/metadata/keys.ts';
 import { PolicyMatcher } from '../../../cluster/metadata/policy-match.ts';
 import { decodeSnapshot, encodeSnapshot, installRows, stateFromRows } from '../../../cluster/metadata/snapshot.ts';
 import { MetadataState } from '../../../cluster/metadata/state.ts';
-import { effectiveSettings } from '../../../node/broker/queue/arguments.ts';
+import { effectiveSettings } from '../../../node/broker/queue/settings/arguments.ts';
 import { World } from '../../broker/support/world.ts';
 import * as build from '../../cluster/builders.ts';
 import { mutatedJson } from '../core/json.ts';

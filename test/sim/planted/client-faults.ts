@@ -184,7 +184,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'the last cancel is answered when its auto-delete queue is deleted',
-    file: 'node/broker/queue/lifetime.js',
+    file: 'node/broker/queue/lifecycle/lifetime.js',
     from: 'this.queue.waiters.addAtEnd(sink, { ask: answer, holder: null }, this.clock.monotonicMs());',
     to: 'answer();',
     by: { lives: 'cancels' },
@@ -219,14 +219,14 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a drain withdraws the credit at the leader (rule 47)',
-    file: 'node/broker/queue/credit-questions.js',
+    file: 'node/broker/queue/delivery/credit-questions.js',
     from: 'scheduler.setLimit(consumer, 0);',
     to: '',
     by: { lives: 'credits' },
   },
   {
     name: 'a drain waits for messages on disk (rule 47)',
-    file: 'node/broker/queue/credit-questions.js',
+    file: 'node/broker/queue/delivery/credit-questions.js',
     from: 'contents.eviction.expectsReady || ',
     to: '',
     by: { test: 'network/credit-subscription.test.js' },
@@ -254,14 +254,14 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a slot is free only after the commit of its settle (rule 51)',
-    file: 'node/broker/queue/groups.js',
+    file: 'node/broker/queue/groups/groups.js',
     from: 'this.contents.log.barrier(this, this.lastToken, allowsDelay);',
     to: 'this.onBarrier(this.lastToken);',
     by: { lives: 'jobs' },
   },
   {
     name: 'a held message takes its slot after a change of the key (rule 52)',
-    file: 'node/broker/queue/regrouping.js',
+    file: 'node/broker/queue/groups/regrouping.js',
     from: 'this.occupy(item, content);',
     to: ';',
     by: { lives: 'jobs' },
@@ -345,7 +345,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a leader without witnesses lets nothing expire into its bound (rule 57)',
-    file: 'node/broker/queue/eviction.js',
+    file: 'node/broker/queue/contents/eviction.js',
     from: 'boundPlanner?.mayDeliver !== false',
     to: 'true',
     by: { test: 'sim/waiting-publishes.test.js' },

@@ -19,7 +19,7 @@ export const DELIVERY_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a leader that may have been replaced makes no dead letters (rule 57)',
-    file: 'node/broker/queue/pending-dead-letters.js',
+    file: 'node/broker/queue/dead-letters/pending-dead-letters.js',
     from: 'this.owner.boundPlanner?.isWitnessed !== false',
     to: 'true',
     by: REPLACED,
@@ -124,7 +124,7 @@ export const DELIVERY_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a lone leader sends dead letters before their commit (rule 64)',
-    file: 'node/broker/queue/pending-dead-letters.js',
+    file: 'node/broker/queue/dead-letters/pending-dead-letters.js',
     from: 'boundPlanner?.isLone === true',
     to: 'false',
     by: LONE,

@@ -7,15 +7,14 @@ import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { DeadlineItem, Deadlines } from '../../../node/broker/base/deadlines.ts';
 import { BrokerMeters } from '../../../node/broker/meters/broker-meters.ts';
 import type { DeathReason } from '../../../node/broker/meters/drops.ts';
-import { AsideBudget } from '../../../node/broker/queue/aside-budget.ts';
+import { AsideBudget } from '../../../node/broker/queue/budgets/aside-budget.ts';
+import { DeliveryBudget } from '../../../node/broker/queue/budgets/delivery-budget.ts';
+import { FirstReads } from '../../../node/broker/queue/budgets/first-reads.ts';
 import type { DeadLetterSink, DeadLetters, QueueMemoryLimits, QueueOwner } from '../../../node/broker/queue/context.ts';
-import { DeliveryBudget } from '../../../node/broker/queue/delivery-budget.ts';
-import { FirstReads } from '../../../node/broker/queue/first-reads.ts';
 import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import type {
   CancelReason,
   ConsumerSink,
-  EffectivePolicy,
   PublishOutcome,
   PublishSink,
   Queue,
@@ -24,6 +23,7 @@ import type {
   SubscribeRequest,
 } from '../../../node/broker/queue/queue.ts';
 import { createQueue } from '../../../node/broker/queue/registry.ts';
+import type { EffectivePolicy } from '../../../node/broker/queue/settings/arguments.ts';
 import { ReadBudget, type StreamContext } from '../../../node/broker/stream/read-budget.ts';
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
 import type { Clock } from '../../../proto/base/clock.ts';

@@ -4,11 +4,9 @@
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { QueueCounters } from '../../../node/broker/meters/queue-counters.ts';
-import type { QueueSettings } from '../../../node/broker/queue/arguments.ts';
 import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import type {
   ConsumerStatus,
-  EffectivePolicy,
   PublishOutcome,
   PublishSink,
   Queue,
@@ -16,6 +14,7 @@ import type {
   QueueReplySink,
   QueueStatus,
 } from '../../../node/broker/queue/queue.ts';
+import type { EffectivePolicy, QueueSettings } from '../../../node/broker/queue/settings/arguments.ts';
 
 /** Passes a callback on to its sink, now or later. */
 export type Emit = (run: () => void) => void;

@@ -3,7 +3,7 @@
  * user may do with it. Pure.
  */
 import { capital } from '../../../base/words.ts';
-import type { IneffectiveSetting } from '../../../broker/queue/ineffective-settings.ts';
+import type { IneffectiveSetting } from '../../../broker/queue/settings/ineffective-settings.ts';
 import { noEffectTexts } from '../../vhosts/ineffective-keys.ts';
 import { type Finding, note, warning } from '../finding.ts';
 import type { PolicyVerdict, QueueState } from './queue-state.ts';

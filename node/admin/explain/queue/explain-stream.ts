@@ -4,7 +4,7 @@
  */
 
 import { count, duration } from '../../../base/words.ts';
-import type { StreamSettings } from '../../../broker/queue/arguments.ts';
+import type { StreamSettings } from '../../../broker/queue/settings/arguments.ts';
 import { FAR_BEHIND, keepsAll } from '../../objects/queue-condition.ts';
 import { type Finding, note, warning } from '../finding.ts';
 import type { ConsumerState, QueueState } from './queue-state.ts';

@@ -7,9 +7,9 @@ import type { EffectivePolicy, PolicySubject } from '../../../../cluster/metadat
 import type { MetadataView } from '../../../../cluster/metadata-client.ts';
 import { findField } from '../../../../proto/amqp091/field-table.ts';
 import { isObject } from '../../../../proto/base/json.ts';
-import { queueArguments, streamSettings } from '../../../broker/queue/arguments.ts';
 import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
 import type { RequeueLoop, WorkStatus } from '../../../broker/queue/queue.ts';
+import { queueArguments, streamSettings } from '../../../broker/queue/settings/arguments.ts';
 import { queueProblem } from '../../../broker/topology/definition-problems.ts';
 import type { Vhost } from '../../../broker/topology/vhost.ts';
 import { ExaminedPolicy } from '../../objects/policy-verdict.ts';

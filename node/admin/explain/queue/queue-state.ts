@@ -3,8 +3,8 @@
  * queue's leader and from the nodes of the cluster.
  */
 import type { DropName } from '../../../broker/meters/drops.ts';
-import type { QueueSettings, StreamSettings } from '../../../broker/queue/arguments.ts';
 import type { RequeueLoop, WorkStatus } from '../../../broker/queue/queue.ts';
+import type { QueueSettings, StreamSettings } from '../../../broker/queue/settings/arguments.ts';
 import type { Finding } from '../finding-types.ts';
 import type { LimitPolicy } from '../fixes.ts';
 

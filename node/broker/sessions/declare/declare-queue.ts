@@ -1,6 +1,6 @@
 /**
  * Declares queues, and looks them up for other operations. The order of the checks and the error texts are RabbitMQ's
- * (behaviours 63 to 72, 142 to 146). Only a new queue needs a command in the metadata log. `queue/arguments.ts`
+ * (behaviours 63 to 72, 142 to 146). Only a new queue needs a command in the metadata log. `queue/settings/`
  * validates and compares the arguments.
  */
 
@@ -13,6 +13,8 @@ import { checkNotReserved, notFound, resourceLocked, withoutLineEnds } from '../
 import { preconditionFailed, Refusal } from '../../base/refusal.ts';
 import type { DeclareQueue, Identity } from '../../front-end/session.ts';
 import { checkPermission } from '../../publishing/permissions.ts';
+import type { LiveQueue } from '../../queue/live-queue.ts';
+import type { Queue } from '../../queue/queue.ts';
 import {
   checkQueueArguments,
   checkQueueEquivalent,
@@ -22,10 +24,8 @@ import {
   type QueueTypeName,
   queueTypeOf,
   RABBIT_TYPE_NAMES,
-} from '../../queue/arguments.ts';
-import type { LiveQueue } from '../../queue/live-queue.ts';
-import type { Queue } from '../../queue/queue.ts';
-import { missingArgumentFeature } from '../../queue/work-settings.ts';
+} from '../../queue/settings/arguments.ts';
+import { missingArgumentFeature } from '../../queue/settings/work-settings.ts';
 import type { Vhost } from '../../topology/vhost.ts';
 import { queueLimitProblem } from '../node-limits.ts';
 import { propose, type SessionContext, vhostOf } from '../session-context.ts';

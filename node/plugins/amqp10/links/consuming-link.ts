@@ -3,8 +3,8 @@
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import { preconditionFailed, Refusal } from '../../../broker/base/refusal.ts';
-import { behaviourOf } from '../../../broker/queue/behaviour.ts';
 import { type HolderId, type Queue, SettleOutcome } from '../../../broker/queue/queue.ts';
+import { behaviourOf } from '../../../broker/queue/settings/behaviour.ts';
 import { CreditSubscription } from '../../../network/consuming/credit-subscription.ts';
 import type { OpenSource } from '../nodes/termini.ts';
 import type { Amqp10Session } from '../session/session.ts';

@@ -14,7 +14,7 @@ import { equalsRange } from '../../../../proto/base/equals-range.ts';
 import type { Address } from '../../../../proto/entry/address.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import { DECIMAL_BYTES_MAX, headerLine, writeDecimal } from '../../../../proto/stomp/frame-writer.ts';
-import { behaviourOf } from '../../../broker/queue/behaviour.ts';
+import { behaviourOf } from '../../../broker/queue/settings/behaviour.ts';
 import type { StompConnection } from '../connection/connection.ts';
 import { destinationOf } from '../mapping/destination.ts';
 import { headerLinesOf } from '../mapping/properties.ts';

@@ -1,0 +1,64 @@
+/** Searches and changes a ring of messages whose positions increase. */
+import type { RingQueue } from '../../../../proto/base/ring-queue.ts';
+import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
+
+type Ring = RingQueue<QueuedMessage>;
+
+/** Returns the index of the first message at or after `position`, or the length of the ring. */
+export function indexOf(ring: Ring, position: number): number {
+  let low = 0;
+  let high = ring.length;
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (ring.at(middle).position < position) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** Returns the first `countMax` messages at or after `position`. */
+export function listFrom(ring: Ring, position: number, countMax: number): QueuedMessage[] {
+  const start = indexOf(ring, position);
+  return Array.from({ length: Math.min(countMax, ring.length - start) }, (_, i) => ring.at(start + i));
+}
+
+/** Returns the first `countMax` messages at or after `from`, without sorting all of them. */
+export function firstOf(items: Iterable<QueuedMessage>, from: number, countMax: number): QueuedMessage[] {
+  const found: QueuedMessage[] = [];
+  let until = Number.POSITIVE_INFINITY;
+  for (const item of items) {
+    if (item.position < from || item.position >= until) continue;
+    if (found.push(item) > 2 * countMax) until = found.sort(byPosition).splice(countMax)[0]!.position;
+  }
+  return found.sort(byPosition).slice(0, countMax);
+}
+
+/** Removes those of `items` that are in the ring, and returns them. @param items in order of position */
+export function removeFrom(ring: Ring, items: readonly QueuedMessage[]): QueuedMessage[] {
+  const found = items.filter((item) => listFrom(ring, item.position, 1)[0] === item);
+  const kept: QueuedMessage[] = [];
+  for (const item of found) {
+    for (let first = ring.shift()!; first !== item; first = ring.shift()!) kept.push(first);
+  }
+  while (kept.length > 0) ring.unshift(kept.pop()!);
+  return found;
+}
+
+/**
+ * Calls `Message.own` for at most `countMax` messages with first <= position < until.
+ * @returns the position at which to continue, or `until`
+ */
+export function ownIn(ring: Ring, first: number, until: number, countMax: number): number {
+  let index = indexOf(ring, first);
+  const end = Math.min(ring.length, index + countMax);
+  for (; index < end; index++) {
+    const item = ring.at(index);
+    if (item.position >= until) return until;
+    item.message!.own();
+  }
+  return index < ring.length ? Math.min(ring.at(index).position, until) : until;
+}
+
+export function byPosition(a: QueuedMessage, b: QueuedMessage): number {
+  return a.position - b.position;
+}

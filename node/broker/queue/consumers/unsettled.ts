@@ -1,0 +1,228 @@
+/**
+ * The delivered messages that are not settled yet, by holder and position.
+ *
+ * Hot path: one insert and one delete per message. The last holder is cached, because settles come in runs.
+ */
+import { LazyMap } from '../../../../proto/base/lazy-map.ts';
+import { RingQueue } from '../../../../proto/base/ring-queue.ts';
+import { type QueuedMessage, StoreState } from '../../../../proto/entry/queued-message.ts';
+import type { DeliveryBudget } from '../budgets/delivery-budget.ts';
+import { PositionMap } from '../collections/position-map.ts';
+import type { ConsumerSink } from '../queue.ts';
+import type { QueueConsumer } from './scheduler.ts';
+
+/** Maximum number of requeues in one turn: about a millisecond of work. */
+export const RETURNS_PER_TURN_MAX = 3_000;
+
+/** The consumer tags of shovels, federation links and the tasks of exchanges. */
+const MOVER_TAG = /^(task|federation-link)-/;
+
+export class Holder {
+  readonly id: number;
+  /** Null for a channel's basic.get, and after the subscription has ended. */
+  consumer: QueueConsumer | null;
+  items = new PositionMap();
+  /** How many of them were delivered with `isAutoAck`. Their settles are not acknowledgements (rule 58). */
+  autoAckCount = 0;
+  /** Receives the ack timeout; null for basic.get. */
+  readonly sink: ConsumerSink | null;
+  /** The ack timeout, or 0 for none. */
+  readonly timeoutMs: number;
+  /** True if it acknowledges a message because it has published it elsewhere. */
+  readonly isMover: boolean;
+  /** Holders with the same value end together if their client crashes. */
+  readonly worker: string | number;
+
+  constructor(id: number, consumer: QueueConsumer | null, timeoutMs: number) {
+    this.id = id;
+    this.consumer = consumer;
+    this.sink = consumer === null ? null : consumer.sink;
+    this.timeoutMs = timeoutMs;
+    this.worker = consumer?.request.description.connectionName ?? id;
+    this.isMover = consumer !== null && MOVER_TAG.test(consumer.request.consumerTag);
+  }
+
+  /** The time of the oldest delivery. Null if the holder has no messages or no timeout. */
+  get oldestDeliveryMs(): number | null {
+    return this.timeoutMs === 0 || this.items.size === 0 ? null : this.items.oldestDeliveryMs();
+  }
+
+  /** Monotonic time of the oldest delivery, even if there is no timeout. 0 if the holder has no messages. */
+  get heldSinceMs(): number {
+    return this.items.size === 0 ? 0 : this.items.oldestDeliveryMs();
+  }
+}
+
+export class Unsettled {
+  readonly budget: DeliveryBudget;
+  private readonly holders = new LazyMap<number, Holder>();
+  private last: Holder | null = null;
+  /** Delivered messages whose content is freed once it is on disk. Roughly in order of position. */
+  private readonly unstored = new RingQueue<QueuedMessage>();
+  private readonly unstoredHolders = new RingQueue<Holder>();
+  private totalCount = 0;
+  private totalBytes = 0;
+  private totalMemoryCount = 0;
+  private totalMemoryBytes = 0;
+
+  constructor(budget: DeliveryBudget) {
+    this.budget = budget;
+  }
+
+  get count(): number {
+    return this.totalCount;
+  }
+
+  get bytes(): number {
+    return this.totalBytes;
+  }
+
+  get memoryCount(): number {
+    return this.totalMemoryCount;
+  }
+
+  get memoryBytes(): number {
+    return this.totalMemoryBytes;
+  }
+
+  all(): Iterable<Holder> {
+    return this.holders.values();
+  }
+
+  holder(id: number): Holder | null {
+    const last = this.last;
+    if (last !== null && last.id === id) return last;
+    const holder = this.holders.get(id);
+    if (holder === undefined) return null;
+    this.last = holder;
+    return holder;
+  }
+
+  /** A holder that subscribes again after a failover keeps its messages. */
+  open(id: number, consumer: QueueConsumer | null, timeoutMs: number): Holder {
+    const holder = new Holder(id, consumer, timeoutMs);
+    const former = this.holders.get(id);
+    if (former !== undefined) {
+      holder.items = former.items;
+      holder.autoAckCount = former.autoAckCount;
+      if (consumer !== null) consumer.unsettledCount = holder.items.size;
+      this.last = null;
+    }
+    this.holders.set(id, holder);
+    return holder;
+  }
+
+  add(holder: Holder, item: QueuedMessage, nowMs: number): void {
+    item.deliveredAtMs = nowMs;
+    holder.items.add(item);
+    if (holder.consumer !== null) holder.consumer.unsettledCount++;
+    this.budget.take();
+    this.totalCount++;
+    this.totalBytes += item.bodyBytes;
+    if (item.message === null) return;
+    this.totalMemoryCount++;
+    this.totalMemoryBytes += item.message.memoryBytes;
+  }
+
+  /** Removes a message from its holder. Returns null if the holder does not have it (rule 3). */
+  take(holder: Holder, epoch: number, position: number): QueuedMessage | null {
+    const item = holder.items.get(position);
+    if (item === null || item.epoch !== epoch) return null;
+    holder.items.delete(position);
+    if (holder.consumer !== null) holder.consumer.unsettledCount--;
+    this.exit(item);
+    return item;
+  }
+
+  /** Ends the holder's subscription. The holder keeps its unsettled messages until they are settled. */
+  endSubscription(id: number): void {
+    const holder = this.holder(id);
+    if (holder === null) return;
+    holder.consumer = null;
+    if (holder.items.size === 0) this.close(holder);
+  }
+
+  /** Removes a holder and returns its messages, see `takeAll`. */
+  end(holder: Holder): Iterator<QueuedMessage> {
+    const items = this.takeAll(holder);
+    this.close(holder);
+    return items;
+  }
+
+  /**
+   * Takes all messages from a holder. Each message counts as unsettled until `exit`. The messages come in order of
+   * position, or in order of delivery if there are too many to sort in one turn.
+   */
+  takeAll(holder: Holder): Iterator<QueuedMessage> {
+    const { items } = holder;
+    holder.items = new PositionMap();
+    if (holder.consumer !== null) holder.consumer.unsettledCount = 0;
+    if (items.isInOrder || items.size > RETURNS_PER_TURN_MAX) return items.values();
+    return [...items.values()].sort((a, b) => a.position - b.position).values();
+  }
+
+  /** Frees the content of a delivered message as soon as it is on disk. This causes no write of its own. */
+  forgetWhenStored(holder: Holder, item: QueuedMessage): void {
+    if (item.storeState === StoreState.stored) {
+      this.forget(item);
+    } else if (item.isPersistent || item.storeState !== StoreState.none) {
+      this.unstored.push(item);
+      this.unstoredHolders.push(holder);
+    }
+  }
+
+  /** Called when all persistent messages up to this position are on disk. */
+  onStored(position: number): void {
+    for (let item = this.unstored.peek(); item !== null && item.position <= position; item = this.unstored.peek()) {
+      this.unstored.shift();
+      const holder = this.unstoredHolders.shift()!;
+      // Free the content, unless the message was settled or requeued meanwhile.
+      if (item.storeState === StoreState.stored && holder.items.get(item.position) === item) this.forget(item);
+    }
+  }
+
+  private forget(item: QueuedMessage): void {
+    if (item.message === null) return;
+    this.totalMemoryCount--;
+    this.totalMemoryBytes -= item.message.memoryBytes;
+    item.message = null;
+  }
+
+  /** Calls `Message.own` for the `countMax` oldest messages of each holder, if they are below `until`. */
+  own(until: number, countMax: number): void {
+    for (const holder of this.holders.values()) {
+      let count = 0;
+      for (const item of holder.items.values()) {
+        if (item.position < until) item.message?.own();
+        if (++count === countMax) break;
+      }
+    }
+  }
+
+  /** Called when the queue is deleted. */
+  clear(): void {
+    this.holders.clear();
+    this.unstored.clear();
+    this.unstoredHolders.clear();
+    this.last = null;
+    this.budget.release(this.totalCount);
+    this.totalCount = 0;
+    this.totalBytes = 0;
+    this.totalMemoryCount = 0;
+    this.totalMemoryBytes = 0;
+  }
+
+  close(holder: Holder): void {
+    this.holders.delete(holder.id);
+    if (this.last === holder) this.last = null;
+  }
+
+  exit(item: QueuedMessage): void {
+    this.budget.release(1);
+    this.totalCount--;
+    this.totalBytes -= item.bodyBytes;
+    if (item.message === null) return;
+    this.totalMemoryCount--;
+    this.totalMemoryBytes -= item.message.memoryBytes;
+  }
+}

@@ -1,0 +1,288 @@
+/**
+ * Decides which messages a queue removes undelivered: expired messages, and
+ * messages that exceed a length limit.
+ *
+ * Consumers are served first, so a message with a TTL of 0 still reaches a
+ * waiting consumer. `Contents.die` then drops or dead-letters the message.
+ * Eviction pauses while too many dead letters are in flight. A delayed message
+ * counts towards the limits, but is neither dropped nor expired before it is due.
+ *
+ * A message gets its deadline when it arrives. If the queue gets a shorter TTL
+ * later, that TTL counts from then on. Stored messages are not rewritten.
+ */
+import { TTL_SINCE_KEY } from '../../../../cluster/metadata/policy-ttl.ts';
+import type { Message } from '../../../../proto/entry/message.ts';
+import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
+import type { ContentsOwner } from '../contents-owner.ts';
+import type { DeadLetters } from '../context.ts';
+import type { ReadyLane } from '../lanes/ready-lane.ts';
+import type { ReadyLanes } from '../lanes/ready-lanes.ts';
+import type { DuplicatePublishes } from '../publishes/duplicate-publishes.ts';
+import { PublishOutcome } from '../queue.ts';
+import { deadLettersRefused, type EffectivePolicy } from '../settings/arguments.ts';
+import type { Contents } from './contents.ts';
+import { LengthLimits } from './length-limits.ts';
+
+/** Maximum number of messages that one call evicts. The rest follows in the next turn. */
+const DEATHS_PER_TURN_MAX = 4096;
+
+export class Eviction {
+  private readonly contents: Contents;
+  private readonly lanes: ReadyLanes;
+  private readonly queue: ContentsOwner;
+  private readonly deadLetters: DeadLetters;
+  /** True once a message in a lane had a TTL or a due time, and after recovery. It never becomes false again. */
+  private hasDeadlines: boolean;
+  /** Messages from this position on were not offered to consumers yet, so they do not expire (behaviour 129). */
+  private freshFrom: number;
+  private ttlMs: number | null = null;
+  /** The `MessageTime` from which `ttlMs` counts for messages that arrived before. Null until the first `takeTtl`. */
+  private ttlSinceMs: number | null = null;
+  readonly limits = new LengthLimits();
+  private isEnforcing = false;
+
+  constructor(contents: Contents, queue: ContentsOwner, deadLetters: DeadLetters) {
+    this.contents = contents;
+    this.lanes = contents.lanes;
+    this.queue = queue;
+    this.deadLetters = deadLetters;
+    const { nextPosition, lanes } = contents.log.recovered;
+    this.freshFrom = nextPosition;
+    this.hasDeadlines = lanes.length > 0;
+  }
+
+  /**
+   * Returns when a message expires. The smaller of the queue's TTL and the message's expiration applies (behaviour
+   * 129).
+   */
+  deadlineOf(expirationMs: number, messageTtlMs: number | null): number {
+    this.hasDeadlines = true;
+    if (messageTtlMs === null) return this.contents.timeMs + expirationMs;
+    return this.contents.timeMs + (expirationMs < 0 ? messageTtlMs : Math.min(messageTtlMs, expirationMs));
+  }
+
+  /** False if no message can expire or be delayed in its lane. */
+  get mayHaveDeadlines(): boolean {
+    return this.hasDeadlines;
+  }
+
+  /** Called when a message with a due time enters a lane. */
+  onDueTime(): void {
+    this.hasDeadlines = true;
+  }
+
+  /** Call it when the queue is created, and whenever its policy may have changed. @param timeMs `MessageTime` */
+  takeTtl(ttlMs: number | null, policy: EffectivePolicy, timeMs: number): void {
+    const recorded = policy?.[TTL_SINCE_KEY];
+    const policyMs = typeof recorded === 'number' ? recorded : null;
+    // An old policy can be new to this queue, because another one that had priority was deleted.
+    const isShorter = ttlMs !== null && (this.ttlMs === null || ttlMs < this.ttlMs);
+    if (this.ttlSinceMs === null) this.ttlSinceMs = policyMs ?? timeMs;
+    else this.ttlSinceMs = Math.max(isShorter ? timeMs : this.ttlSinceMs, policyMs ?? 0);
+    this.ttlMs = ttlMs;
+    if (ttlMs !== null) this.hasDeadlines = true;
+  }
+
+  /** Returns the `MessageTime` at which a message expires, or 0 for never. */
+  private expiryOf({ arrivedAtMs, expiresAtMs }: QueuedMessage): number {
+    if (this.ttlMs === null) return expiresAtMs;
+    const byQueueMs = Math.max(arrivedAtMs, this.ttlSinceMs ?? 0) + this.ttlMs;
+    return expiresAtMs === 0 ? byQueueMs : Math.min(expiresAtMs, byQueueMs);
+  }
+
+  private isExpired(item: QueuedMessage): boolean {
+    const expiresAtMs = this.expiryOf(item);
+    return expiresAtMs !== 0 && expiresAtMs <= this.contents.timeMs && item.position < this.freshFrom;
+  }
+
+  private evict(item: QueuedMessage, reason: 'maxlen' | 'expired'): void {
+    if (reason === 'maxlen') this.queue.counters.dropped++;
+    else this.queue.counters.expired++;
+    this.contents.boundPlanner?.onEvicted();
+    this.contents.die(item, reason);
+  }
+
+  // Limits (behaviours 128 and 134)
+
+  /** Returns whether one more message would exceed a limit, even after deliveries and expiry. */
+  wouldOverflow(bodyBytes: number): boolean {
+    const count = 1 + (this.contents.readyAfterCommit?.count ?? 0);
+    const bytes = bodyBytes + (this.contents.readyAfterCommit?.bytes ?? 0);
+    if (!this.isOverLimits(count, bytes)) return false;
+    this.makeRoom(this.contents.readyEnd);
+    return this.isOverLimits(count, bytes);
+  }
+
+  refuse(message: Message, duplicates: DuplicatePublishes | null): PublishOutcome {
+    this.queue.counters.dropped++;
+    if (deadLettersRefused(this.contents.settings) && duplicates?.wasRefused(message) !== true) {
+      this.contents.meters.onDeath(this.queue, message, 0, 'maxlen', true);
+      this.deadLetters.publish(this.queue, message, 'maxlen', message.isRepeated, null, 0);
+    } else this.contents.meters.onDrop(this.queue, 'refused', 1);
+    return PublishOutcome.rejected;
+  }
+
+  private isOverLimits(addedCount = 0, addedBytes = 0): boolean {
+    return this.limits.isOver(this.contents.waitingCount + addedCount, this.contents.waitingBytes + addedBytes);
+  }
+
+  /** Applies drop-head after a publish: delivers, expires older messages, drops the excess, and expires again. */
+  enforceLimits(): void {
+    if (this.isEnforcing || !this.isOverLimits() || this.contents.settings.overflow !== 'drop-head') return;
+    const isOffered = this.makeRoom(this.contents.readyEnd - 1);
+    this.dropOverLimits();
+    if (!isOffered) return;
+    this.offered();
+    this.expire();
+  }
+
+  /** Delivers, and then expires messages below `position`. Returns true if all messages were offered. */
+  private makeRoom(position: number): boolean {
+    if (this.isEnforcing) return false;
+    this.isEnforcing = true; // dead-lettering may publish to this queue again, inside the call
+    const isOffered = this.queue.dispatch();
+    if (isOffered) {
+      this.freshFrom = Math.max(this.freshFrom, position);
+      this.expire();
+    }
+    this.isEnforcing = false;
+    return isOffered;
+  }
+
+  /** Applies drop-head after a requeue. As in RabbitMQ, this happens before consumers are served. */
+  limitReturned(): void {
+    if (this.limits.isSet && this.contents.settings.overflow === 'drop-head' && this.contents.typeRules.limitsReturned)
+      this.dropOverLimits();
+  }
+
+  /** Drops the oldest messages of the lowest priority. Continues in a later turn if they must be read first. */
+  private dropOverLimits(): void {
+    if (this.isEnforcing) return;
+    this.isEnforcing = true;
+    const { groups } = this.contents;
+    for (let count = 0; this.isOverLimits(); count++) {
+      const lane = groups === null ? this.lanes.lowest() : groups.blocked.lowestLane();
+      if (lane === null || (!lane.isEmpty && lane.peek() === null) || !this.mayDie) break;
+      if (count === DEATHS_PER_TURN_MAX) {
+        this.queue.wake();
+        break;
+      }
+      const blocked = groups?.blocked.takeIfOldest(lane) ?? null;
+      if (blocked === null && lane.peek()!.position === groups?.uncommittedPosition) break; // a consumer waits for it
+      if (blocked === null && this.isDelayed(lane.peek()!)) {
+        if (this.isStuck(lane)) break;
+        this.contents.delayAgain(lane.shift());
+        continue;
+      }
+      this.evict(blocked ?? lane.shift(), 'maxlen');
+    }
+    this.isEnforcing = false;
+  }
+
+  /** Returns whether the first message of a lane was stored with a due time that has not come yet. */
+  private isDelayed(item: QueuedMessage): boolean {
+    return item.dueAtMs !== 0 && this.contents.requeuer.isStillDelayed(item);
+  }
+
+  /** Returns whether a delayed message must wait at the head of its lane, because far too many are set aside. */
+  private isStuck(lane: ReadyLane): boolean {
+    return this.contents.aside?.isOverfull === true && (lane.peek()?.dueAtMs ?? 0) > this.contents.timeMs;
+  }
+
+  /** Returns a lane that may deliver although `SetAside` is full. */
+  private passingLane(): ReadyLane | null {
+    return this.lanes.all().find((lane) => lane.isNextReturned && !this.isStuck(lane)) ?? null;
+  }
+
+  /** True if the lanes have messages, but none may be delivered because too many are set aside. */
+  get isStoppedBySetAside(): boolean {
+    return this.contents.aside?.isFull === true && this.lanes.count > 0 && this.passingLane() === null;
+  }
+
+  /** True if a message may become deliverable without a settle: after a read, a commit, or in a later turn. */
+  get expectsReady(): boolean {
+    const { groups } = this.contents;
+    return (this.lanes.count > 0 && !this.isStoppedBySetAside) || groups?.expectsOffer === true;
+  }
+
+  // Expiry (behaviour 129)
+
+  /**
+   * Returns the next message to deliver, after removing expired and delayed ones before it. `lanes.shift` takes it.
+   * @returns null if no message is ready, the next one is not in memory, or `isStoppedBySetAside` is true
+   */
+  nextReady(): QueuedMessage | null {
+    return this.hasDeadlines || this.contents.aside !== null ? this.skipToReady() : this.lanes.peek();
+  }
+
+  private skipToReady(): QueuedMessage | null {
+    for (let count = 0; count < DEATHS_PER_TURN_MAX; count++) {
+      const item = this.contents.aside?.isFull === true ? this.lanes.peekIn(this.passingLane()) : this.lanes.peek();
+      if (item !== null && this.isDelayed(item)) {
+        this.contents.delayAgain(this.lanes.shift());
+        continue;
+      }
+      if (item === null || !this.isExpired(item)) return item;
+      if (!this.mayDie) return null;
+      this.evict(this.lanes.shift(), 'expired');
+    }
+    this.queue.wake();
+    return null;
+  }
+
+  /** Records that all ready messages were offered to the consumers. */
+  offered(): void {
+    const { readyEnd, groups } = this.contents;
+    this.freshFrom = groups === null ? readyEnd : Math.min(readyEnd, groups.uncommittedPosition);
+  }
+
+  expire(): void {
+    if (!this.hasDeadlines) return;
+    const lanes = this.lanes.all();
+    for (let i = 0; i < lanes.length; i++) this.expireHead(lanes[i]!);
+  }
+
+  private expireHead(lane: ReadyLane): void {
+    for (let count = 0; count < DEATHS_PER_TURN_MAX; count++) {
+      const item = lane.peek();
+      if (item !== null && this.isDelayed(item)) {
+        if (this.isStuck(lane)) return;
+        this.contents.delayAgain(lane.shift());
+        continue;
+      }
+      if (item === null || !this.isExpired(item) || !this.mayDie) return;
+      this.evict(lane.shift(), 'expired');
+    }
+    this.queue.wake();
+  }
+
+  /** Returns the earliest `MessageTime` at which the first message of a lane expires or is due, or 0 for none. */
+  firstDeadlineMs(): number {
+    let first = 0;
+    if (!this.hasDeadlines || !this.mayDie) return first;
+    for (const lane of this.lanes.all()) {
+      const head = lane.peek();
+      const expiresAtMs = head === null ? 0 : head.dueAtMs || this.expiryOf(head);
+      if (expiresAtMs !== 0 && (first === 0 || expiresAtMs < first)) first = expiresAtMs;
+    }
+    return first;
+  }
+
+  /**
+   * False while too many dead letters are in flight, or none may be sent (rule 57): the bound would include messages
+   * that never left. The queue is woken when that ends.
+   */
+  private get mayDie(): boolean {
+    const { settings, pendingDeadLetters, boundPlanner } = this.contents;
+    if (settings.deadLetterExchange === null) return true;
+    return !(pendingDeadLetters.isFull || pendingDeadLetters.isCommitFull) && boundPlanner?.mayDeliver !== false;
+  }
+
+  /** True if each publish would cause a dead letter while too many are in flight. */
+  get mustPauseForDeadLetters(): boolean {
+    const { overflow, deadLetterExchange } = this.contents.settings;
+    if (!this.limits.isSet || deadLetterExchange === null) return false;
+    if (overflow === 'reject-publish-dlx') return this.contents.pendingDeadLetters.flow?.isOpen === false;
+    return overflow === 'drop-head' && this.contents.pendingDeadLetters.isFull && this.isOverLimits();
+  }
+}

@@ -1,0 +1,269 @@
+/**
+ * Delivers the ready messages of a queue to its consumers and to basic.get, and
+ * records each delivery as unsettled.
+ *
+ * The throttle decides when, the scheduler chooses the consumer, and Contents chooses
+ * the message. This is the hot path of consuming: it allocates nothing per delivery.
+ */
+import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
+import { Refusal } from '../../base/refusal.ts';
+import type { QueueCounters } from '../../meters/queue-counters.ts';
+import type { BudgetWaiter } from '../budgets/delivery-budget.ts';
+import type { QueueConsumer, Scheduler } from '../consumers/scheduler.ts';
+import type { Holder, Unsettled } from '../consumers/unsettled.ts';
+import type { Waiters } from '../consumers/waiters.ts';
+import type { Contents } from '../contents/contents.ts';
+import type { QueueContext } from '../context.ts';
+import type { QueueTimers } from '../lifecycle/timers.ts';
+import type { HolderId, Queue, QueueReplySink, ReleaseCause } from '../queue.ts';
+import type { CountedReturns, ReleasedMessages } from '../requeue/released-messages.ts';
+import { hasRetriesOrGroups } from '../settings/work-settings.ts';
+import { CrashSuspects } from './crash-suspects.ts';
+import { DeliveryThrottle } from './throttle.ts';
+
+/** Maximum number of deliveries in one dispatch. The rest follows in the next turn. */
+const DELIVERIES_PER_TURN_MAX = 4096;
+
+export interface DispatchedQueue extends Queue {
+  readonly contents: Contents;
+  readonly scheduler: Scheduler;
+  readonly unsettled: Unsettled;
+  readonly released: ReleasedMessages;
+  readonly waiters: Waiters;
+  readonly isOpening: boolean;
+  readonly readyCount: number;
+  wake(): void;
+}
+
+export class Dispatcher implements BudgetWaiter {
+  private readonly queue: DispatchedQueue;
+  private readonly contents: Contents;
+  private readonly scheduler: Scheduler;
+  private readonly unsettled: Unsettled;
+  private readonly counters: QueueCounters;
+  private readonly timers: QueueTimers;
+  private readonly context: QueueContext;
+  /** Null unless the queue is paused, or limits its rate or its unsettled messages. */
+  throttle: DeliveryThrottle | null = null;
+  /** Null until a worker crashes. */
+  crashSuspects: CrashSuspects | null = null;
+  private isDispatching = false;
+  private handOverMs = 0; // time of this dispatch; an integer, so storing it allocates nothing
+
+  constructor(queue: DispatchedQueue, timers: QueueTimers, context: QueueContext) {
+    this.queue = queue;
+    this.contents = queue.contents;
+    this.scheduler = queue.scheduler;
+    this.unsettled = queue.unsettled;
+    this.counters = queue.counters;
+    this.timers = timers;
+    this.context = context;
+    this.configure();
+    if (queue.definition.epoch > 1) this.throttle?.dropTokens();
+  }
+
+  /** Call it after a change of the definition or the settings. */
+  configure(): void {
+    const { definition } = this.queue;
+    const { settings } = this.contents;
+    if (DeliveryThrottle.isNeeded(definition, settings))
+      this.throttle ??= new DeliveryThrottle(this.unsettled, this.timers, this.context.clock);
+    else this.throttle = null;
+    this.throttle?.configure(definition, settings);
+  }
+
+  /**
+   * Returns the messages whose return counts, while the holder still has them. In a queue with retries or groups, a
+   * message that was only held has not failed. Other queues count as RabbitMQ does.
+   */
+  countedReturnsOf(holder: Holder, cause: ReleaseCause): CountedReturns {
+    const { settings } = this.contents;
+    if (holder.items.size === 0 || !hasRetriesOrGroups(settings)) return 'all';
+    if (cause === 'closed') this.crashSuspects?.onClose(holder);
+    if (cause === 'closed' || cause === 'spared') return null;
+    if (settings.deliveryLimit === null) return 'all';
+    if (cause === 'revoked') return holder.items.values().next().value ?? null; // the oldest delivery has timed out
+    this.crashSuspects ??= new CrashSuspects(this.queue, this.timers, this.context.clock, () => this.takeNext());
+    return this.crashSuspects.onCrash(holder);
+  }
+
+  /** Returns whether the throttle lets a delivery pass now. Requests do not wait for a closed throttle. */
+  isOpenFor(isAutoAck: boolean): boolean {
+    return this.throttle === null || this.throttle.allows(isAutoAck);
+  }
+
+  /** Returns whether a consumer would get a ready message now, apart from its credit and its flow. */
+  wouldServe(consumer: QueueConsumer): boolean {
+    if (!this.scheduler.isActive(consumer) || consumer.unsettledCount >= consumer.unsettledMax) return false;
+    if (this.waitsForOtherHolders() || !this.isOpenFor(false)) return false;
+    return this.crashSuspects?.admits(consumer.request.description.connectionName) !== false;
+  }
+
+  tryGet(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): boolean {
+    const { boundPlanner } = this.contents;
+    if (this.queue.released.isRequeuing || boundPlanner?.mayDeliver === false) return false;
+    if (this.contents.waitingCount > 0) boundPlanner?.onUse(this.context.clock.monotonicMs());
+    const heldCount = this.unsettled.holder(holder)?.items.size ?? 0;
+    if (!isAutoAck && !this.unsettled.budget.allows(heldCount)) {
+      const text = `${heldCount} deliveries are not acknowledged, and the queue's node has no memory for more`;
+      sink.onQueueReply(this.queue, token, { type: 'refused', refusal: new Refusal('precondition-failed', text) });
+      return true;
+    }
+    this.dispatchAndExpire();
+    const crashSuspects = isAutoAck ? null : this.crashSuspects;
+    crashSuspects?.advance();
+    const isOpen = this.isOpenFor(isAutoAck) && crashSuspects?.admits(holder) !== false;
+    const item = !isOpen ? null : crashSuspects === null ? this.takeNext() : crashSuspects.take();
+    if (item === null) {
+      if (isOpen && this.contents.eviction.expectsReady) return false;
+      this.counters.getEmpty++;
+      sink.onQueueReply(this.queue, token, { type: 'empty' });
+      return true;
+    }
+    const { epoch, position, isRedelivered } = item;
+    const message = item.message!;
+    const deliveryCount = this.contents.countsReturns ? item.deliveryCount : 0;
+    this.throttle?.onDelivery();
+    this.contents.eviction.expire(); // so that `ready` does not count expired messages at the head
+    const ready = this.queue.readyCount;
+    this.contents.meters.onDelivery(this.queue, item, this.contents.waitedMs(item));
+    if (isRedelivered) this.counters.redeliver++;
+    if (isAutoAck) this.counters.getNoAck++;
+    else this.counters.get++;
+    const isHeld = !isAutoAck || sink.settlesOnArrival === true;
+    if (isHeld) this.hold(this.unsettled.holder(holder) ?? this.unsettled.open(holder, null, 0), item, isAutoAck);
+    sink.onQueueReply(this.queue, token, {
+      type: 'got',
+      epoch,
+      position,
+      message,
+      isRedelivered,
+      deliveryCount,
+      failedCount: item.failedCount,
+      ready,
+    });
+    if (!isHeld) this.contents.finish(item);
+    return true;
+  }
+
+  /** Delivers as much as possible, and then removes expired messages (behaviour 129). */
+  dispatchAndExpire(): void {
+    if (this.contents.lanes.firstReadAtMs > 0) this.readNow();
+    if (!this.dispatch()) return;
+    this.contents.eviction.offered();
+    this.contents.eviction.expire();
+  }
+
+  /** Ends the delay before the first read of a recovered queue, see `FirstReads`. */
+  private readNow(): void {
+    this.contents.lanes.allowFirstRead();
+    this.queue.wake();
+  }
+
+  private takeNext(): QueuedMessage | null {
+    const { groups, eviction, lanes, boundPlanner } = this.contents;
+    if (groups !== null) return groups.take();
+    const item = eviction.nextReady();
+    return item === null || boundPlanner?.allowsDelivery(item) === false ? null : lanes.shift();
+  }
+
+  /**
+   * Delivers until no consumer can take more, no message is ready, the throttle closes, or the limit of the turn is reached.
+   * @returns true if all ready messages were offered to the consumers. A closed throttle does not keep them from expiring
+   */
+  dispatch(): boolean {
+    if (this.isDispatching || this.queue.isOpening || this.queue.waiters.hasGets || this.queue.released.isRequeuing)
+      return false;
+    const { scheduler, contents, throttle, crashSuspects } = this;
+    crashSuspects?.advance();
+    if (this.waitsForOtherHolders()) return true;
+    const { boundPlanner } = contents;
+    if (boundPlanner !== null && contents.lanes.count > 0 && !boundPlanner.mayDeliver) return false;
+    this.isDispatching = true; // a sink may call this queue again
+    let count = 0;
+    for (; count < DELIVERIES_PER_TURN_MAX; count++) {
+      if (contents.lanes.count === 0) break; // checked first, because `peek` changes the order of consumers
+      const consumer = throttle === null ? scheduler.peek() : this.admitted(throttle);
+      if (consumer === null) break;
+      if (!this.unsettled.budget.allows(consumer.unsettledCount)) {
+        this.limit(consumer);
+        continue;
+      }
+      if (crashSuspects?.admits(consumer.request.description.connectionName) === false) {
+        crashSuspects.pause(consumer);
+        continue;
+      }
+      const item = crashSuspects === null ? this.takeNext() : crashSuspects.take();
+      if (item === null) break;
+      throttle?.onDelivery();
+      this.deliver(consumer, item);
+    }
+    this.isDispatching = false;
+    this.handOverMs = 0;
+    if (count === DELIVERIES_PER_TURN_MAX) this.queue.wake();
+    return count < DELIVERIES_PER_TURN_MAX && boundPlanner?.isHoldingBack !== true;
+  }
+
+  /** Returns the next consumer if the throttle lets a delivery to it pass, otherwise null. */
+  private admitted(throttle: DeliveryThrottle): QueueConsumer | null {
+    const { scheduler } = this;
+    if (!throttle.isFull) return scheduler.isAnyFree && throttle.allows(false) ? scheduler.peek() : null;
+    const consumer = scheduler.nextAutoAck();
+    return consumer !== null && throttle.allows(true) ? scheduler.moveToEnd(consumer) : null;
+  }
+
+  private limit(consumer: QueueConsumer): void {
+    const { budget } = this.unsettled;
+    consumer.unsettledMax = budget.holderMax;
+    this.scheduler.update(consumer);
+    budget.wait(this);
+  }
+
+  onDeliveryRoom(): void {
+    for (const consumer of this.scheduler.all()) {
+      consumer.unsettledMax = consumer.prefetchMax;
+      if (this.scheduler.update(consumer) || consumer.isWatching) this.queue.wake();
+    }
+  }
+
+  /**
+   * The consumer of an MQTT session's queue relies on the order of positions (rule Q8). A former connection may still
+   * hold earlier messages, even if it is not the active consumer.
+   */
+  private waitsForOtherHolders(): boolean {
+    const active = this.scheduler.activeConsumer;
+    return active !== null && this.contents.settings.waitsForCommit && this.unsettled.count > active.unsettledCount;
+  }
+
+  private deliver(consumer: QueueConsumer, item: QueuedMessage): void {
+    const { epoch, position, isRedelivered } = item;
+    const message = item.message!;
+    const deliveryCount = this.contents.countsReturns ? item.deliveryCount : 0;
+    const { holder, isAutoAck } = consumer.request;
+    this.contents.flow.drain(message.memoryBytes);
+    this.contents.meters.onDelivery(this.queue, item, this.contents.waitedMs(item));
+    if (isRedelivered) this.counters.redeliver++;
+    if (isAutoAck) this.counters.deliverNoAck++;
+    else this.counters.deliver++;
+    if (isAutoAck && consumer.sink.settlesOnArrival !== true) {
+      this.scheduler.onDelivered(consumer);
+      consumer.sink.onDelivery(holder, epoch, position, message, isRedelivered, deliveryCount, item.failedCount);
+      this.contents.finish(item);
+    } else {
+      this.hold(this.unsettled.holder(holder)!, item, isAutoAck);
+      if (consumer.credit === 1) consumer.hadCreditAtMs = this.handOverMs;
+      this.scheduler.onDelivered(consumer);
+      consumer.sink.onDelivery(holder, epoch, position, message, isRedelivered, deliveryCount, item.failedCount);
+    }
+  }
+
+  hold(holder: Holder, item: QueuedMessage, isAutoAck: boolean): void {
+    if (isAutoAck) holder.autoAckCount++;
+    if (!this.isDispatching || this.handOverMs === 0) this.handOverMs = Math.ceil(this.context.clock.monotonicMs());
+    if (holder.timeoutMs > 0) this.timers.watchTimeout(this.handOverMs + holder.timeoutMs);
+    this.unsettled.add(holder, item, this.handOverMs);
+    this.crashSuspects?.onDelivery(holder, item);
+    const isOver = this.unsettled.memoryBytes > this.context.limits.windowBytesMax;
+    if (isOver) this.unsettled.forgetWhenStored(holder, item);
+  }
+}

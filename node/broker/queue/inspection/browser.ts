@@ -1,0 +1,202 @@
+/**
+ * Reads the ready and delayed messages of a queue without delivering them, and removes
+ * chosen ones from the middle of the queue. Operators use it to peek, copy, move and delete.
+ * A backup reads the log through it instead.
+ *
+ * A request returns one slice of one lane, and the place where the next slice begins.
+ * No state is kept between requests, so the caller can continue with another leader.
+ * The log allows one read per lane, so the browser takes turns with the lane's own reads.
+ */
+import type { Message } from '../../../../proto/entry/message.ts';
+import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
+import { byPosition } from '../collections/ordered-ring.ts';
+import type { Contents } from '../contents/contents.ts';
+import type { ContentsOwner, LogRequest } from '../contents-owner.ts';
+import type { ReadyLane } from '../lanes/ready-lane.ts';
+
+/** A slice ends with the message that reaches this size. */
+export const SLICE_BYTES_MAX = 1024 * 1024;
+const LOG_COUNT_MAX = 2048;
+
+/** A place in the order of delivery: higher priorities come first, then lower positions. */
+export interface Place {
+  readonly lane: number;
+  readonly position: number;
+}
+
+export interface BrowsedMessage {
+  readonly item: QueuedMessage;
+  readonly message: Message;
+  /** The redelivered flag that the message's next delivery would have. */
+  readonly isRedelivered: boolean;
+}
+
+export interface Slice {
+  /** May be empty although more messages follow. */
+  readonly messages: readonly BrowsedMessage[];
+  /** Null at the end of the queue. */
+  readonly next: Place | null;
+}
+
+export interface BrowseRequest {
+  readonly from: Place;
+  /** Messages at or after this position are left out. */
+  readonly until: number;
+  readonly countMax: number;
+  /** True to leave out the messages that are set aside. */
+  readonly isLanesOnly?: boolean;
+  /** Chooses the messages of the slice that are removed from the queue. */
+  shouldRemove(item: QueuedMessage, message: Message): boolean;
+  /**
+   * Receives the result.
+   * @param slice null if the queue was deleted or has another leader
+   */
+  done(slice: Slice | null): void;
+}
+
+export class Browser {
+  private readonly contents: Contents;
+  private readonly queue: ContentsOwner;
+  private readonly requests: (BrowseRequest | LogRequest)[] = [];
+  /** `yielding` lasts for one turn after a read. The lane can then start a read for its consumers. */
+  private state: 'idle' | 'reading' | 'yielding' = 'idle';
+
+  constructor(contents: Contents, queue: ContentsOwner) {
+    this.contents = contents;
+    this.queue = queue;
+  }
+
+  add(request: BrowseRequest | LogRequest): void {
+    this.requests.push(request);
+    this.queue.wake();
+  }
+
+  /** Works on the oldest request. The queue calls this at the end of a turn, before its lanes read. */
+  step(): void {
+    const request = this.requests[0];
+    if (this.state === 'yielding') {
+      this.state = 'idle';
+      if (request !== undefined) this.queue.wake();
+    } else if (this.state === 'idle' && request !== undefined) {
+      if ('range' in request) this.readLog(request);
+      else this.serve(request);
+    }
+  }
+
+  /** Answers all requests with null. */
+  end(): void {
+    for (const request of this.requests.splice(0)) request.done(null);
+  }
+
+  private readLog(request: LogRequest): void {
+    const { lane, range } = request;
+    if (lane.isReading) return;
+    this.state = 'reading';
+    lane.readForBrowser(this.contents.log, range, LOG_COUNT_MAX, SLICE_BYTES_MAX, (items, isEnd) => {
+      this.state = 'yielding';
+      this.answer(request, { items, next: isEnd ? range.until : (items.at(-1)?.position ?? range.from - 1) + 1 });
+    });
+  }
+
+  private mayHave(lane: ReadyLane): boolean {
+    return !lane.isEmpty || (this.contents.aside?.count ?? 0) > 0;
+  }
+
+  /** Like `ReadyLane.list`, but includes the lane's messages that are set aside. */
+  private list(request: BrowseRequest, lane: ReadyLane, from: number): QueuedMessage[] {
+    const countMax = request.countMax + 1;
+    const aside = request.isLanesOnly === true ? [] : (this.contents.aside?.list(lane.lane, from, countMax) ?? []);
+    return lane.list(from, countMax).concat(aside).sort(byPosition).slice(0, countMax);
+  }
+
+  private serve(request: BrowseRequest): void {
+    const { lanes } = this.contents;
+    const lane = lanes
+      .all()
+      .find((one) => lanes.rankOf(one.lane) <= lanes.rankOf(request.from.lane) && this.mayHave(one));
+    if (lane === undefined) {
+      this.answer(request, { messages: [], next: null });
+      return;
+    }
+    const from = lane.lane === request.from.lane ? request.from.position : 0;
+    const items = this.list(request, lane, from);
+    const range = lane.firstRangeOnDisk(from, items);
+    if (range === null || range.from >= request.until || items.some(({ position }) => position < range.from)) {
+      this.complete(request, lane, items, new Map(), range?.from ?? request.until);
+    } else if (!lane.isReading) {
+      this.state = 'reading';
+      lane.readForBrowser(this.contents.log, range, request.countMax, SLICE_BYTES_MAX, (read, isEnd) => {
+        const lastRead = read.at(-1)?.position ?? range.from - 1;
+        this.onRead(request, lane, from, read, isEnd ? range.until : lastRead + 1);
+      });
+    }
+  }
+
+  /**
+   * Handles the result of a read. Keeps only messages that are still ready, because the log also returns unsettled
+   * ones, and the lane may have changed.
+   */
+  private onRead(request: BrowseRequest, lane: ReadyLane, from: number, read: QueuedMessage[], until: number): void {
+    this.state = 'yielding';
+    const inGap = read.filter(({ position }) => lane.isInGap(position));
+    for (const item of inGap) lane.restoreFlags(item);
+    const items = [...this.list(request, lane, from), ...inGap].sort(byPosition);
+    this.complete(request, lane, items, new Map(read.map((item) => [item.position, item.message])), until);
+  }
+
+  /**
+   * Completes a request with the messages that were found.
+   * @param knownUntil ready messages at or after this position may be missing in `items`
+   */
+  private complete(
+    request: BrowseRequest,
+    lane: ReadyLane,
+    items: readonly QueuedMessage[],
+    contentByPosition: ReadonlyMap<number, Message | null>,
+    knownUntil: number,
+  ): void {
+    const messages: BrowsedMessage[] = [];
+    let position = Math.min(knownUntil, request.until);
+    let bytes = 0;
+    for (const item of items) {
+      if (item.position >= position) break;
+      const message = item.message ?? contentByPosition.get(item.position) ?? null;
+      if (message === null || messages.length === request.countMax || bytes >= SLICE_BYTES_MAX) {
+        position = item.position;
+        break;
+      }
+      message.retain(); // the caller may read the body after its delivery
+      bytes += message.memoryBytes;
+      messages.push({ item, message, isRedelivered: item.isRedelivered });
+    }
+    const removed = messages.filter(({ item, message }) => request.shouldRemove(item, message));
+    for (const { item, message } of removed) this.contents.backupWatches?.keep(item, message);
+    this.remove(
+      lane,
+      removed.map(({ item }) => item),
+    );
+    const next = position < request.until ? { lane: lane.lane, position } : this.laneAfter(lane);
+    this.answer(request, { messages, next });
+  }
+
+  private remove(lane: ReadyLane, items: readonly QueuedMessage[]): void {
+    const { contents } = this;
+    const isAside = (item: QueuedMessage): boolean => contents.aside?.has(item) === true;
+    const ready = items.filter((item) => !isAside(item));
+    if (ready.length > 0) lane.remove(ready);
+    contents.removeAside(items.filter(isAside));
+    for (const item of ready) contents.finish(item);
+    contents.meters.onDrop(this.queue, 'removed', items.length);
+  }
+
+  private laneAfter({ lane }: ReadyLane): Place | null {
+    const { lanes } = this.contents;
+    const next = lanes.all().find((one) => lanes.rankOf(one.lane) < lanes.rankOf(lane) && this.mayHave(one));
+    return next === undefined ? null : { lane: next.lane, position: 0 };
+  }
+
+  private answer<Result>(request: { done(result: Result): void }, result: Result): void {
+    if (this.requests.shift() !== undefined) request.done(result);
+    this.queue.wake();
+  }
+}

@@ -1,0 +1,152 @@
+/** Builds the status of a queue for operators. Cold path. */
+import { decodeProperties } from '../../../../proto/amqp091/properties.ts';
+import type { Message } from '../../../../proto/entry/message.ts';
+import type { Scheduler } from '../consumers/scheduler.ts';
+import type { Unsettled } from '../consumers/unsettled.ts';
+import type { Contents } from '../contents/contents.ts';
+import type { Dispatcher } from '../delivery/dispatcher.ts';
+import type { ConsumerStatus, QueueStatus, WorkStatus } from '../queue.ts';
+
+/** A queue in which nothing moved for this long counts as idle. */
+const IDLE_AFTER_MS = 10_000;
+
+/** The values of a queue in which no message is held back. */
+export const NO_WORK: WorkStatus = {
+  delayed: 0,
+  delayedBytes: 0,
+  nextDelayedAtMs: null,
+  lastDelayedAtMs: null,
+  blocked: 0,
+  groups: 0,
+  hotGroup: null,
+  heldBy: null,
+};
+
+export interface QueueParts {
+  readonly contents: Contents;
+  readonly unsettled: Unsettled;
+  readonly scheduler: Scheduler;
+  readonly dispatcher: Dispatcher;
+  readonly lastActiveMs: number;
+  readonly isDeleted: boolean;
+  /** Share of time in which consumers could take more. */
+  readonly consumerCapacity: number;
+}
+
+export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number, wallMs: number): QueueStatus {
+  const { contents, unsettled, scheduler } = queue;
+  const { totals } = contents.lanes;
+  const isIdle = nowMs - queue.lastActiveMs >= IDLE_AFTER_MS;
+  const state = contents.flow.isFull ? 'flow' : isIdle ? 'idle' : 'running';
+  const requeueLoop = contents.requeuer.requeueLoop(messageTimeMs);
+  const deadLettersWaitFor = contents.pendingDeadLetters.flow?.waitsFor;
+  const work = workOf(queue, wallMs - messageTimeMs);
+  return {
+    ready: contents.waitingCount - (work?.delayed ?? 0),
+    unsettled: unsettled.count + contents.inTransit.count,
+    readyBytes: contents.waitingBytes - (work?.delayedBytes ?? 0),
+    unsettledBytes: unsettled.bytes + contents.inTransit.bytes,
+    persistent: contents.persistentCount,
+    persistentBytes: contents.persistentBytes,
+    inMemory: totals.memoryCount + unsettled.memoryCount + (contents.aside?.memoryCount ?? 0),
+    memoryBytes: totals.memoryBytes + unsettled.memoryBytes + (contents.aside?.memoryBytes ?? 0),
+    consumers: scheduler.count,
+    exclusiveConsumerTag: scheduler.exclusiveConsumer?.request.consumerTag ?? null,
+    singleActiveConsumerTag: scheduler.activeConsumer?.request.consumerTag ?? null,
+    consumerCapacity: scheduler.count === 0 ? 0 : queue.consumerCapacity,
+    headTimestamp: timestampOf(contents.lanes.peek()?.message ?? null),
+    oldestReadyMs: oldestReadyMs(contents, messageTimeMs),
+    state: queue.isDeleted ? 'down' : work?.heldBy === 'paused' ? 'paused' : state,
+    idleSinceMs: isIdle ? queue.lastActiveMs : null,
+    ...(requeueLoop && { requeueLoop }),
+    ...(deadLettersWaitFor && { deadLettersWaitFor }),
+    ...(work && { work }),
+  };
+}
+
+/** @param toUnixMs what to add to a `MessageTime` to get Unix time */
+function workOf(
+  { contents, unsettled, dispatcher: { throttle, crashSuspects } }: QueueParts,
+  toUnixMs: number,
+): WorkStatus | null {
+  const { settings, aside, delayed, groups, eviction } = contents;
+  if (settings.retry === null && aside === null && groups === null && throttle === null) return null;
+  const heldBy = groups?.isRegrouping === true ? 'regrouping' : eviction.isStoppedBySetAside ? 'set-aside' : null;
+  const hasReady = contents.lanes.count > 0;
+  const asideLimit = aside?.limitStatus();
+  const span = delayed?.span ?? null;
+  return {
+    ...NO_WORK,
+    delayed: delayed?.count ?? 0,
+    delayedBytes: delayed?.bytes ?? 0,
+    nextDelayedAtMs: span && span.firstMs + toUnixMs,
+    lastDelayedAtMs: span && span.lastMs + toUnixMs,
+    ...groups?.status(unsettled),
+    ...(asideLimit && { asideLimit }),
+    heldBy: throttle?.heldBy(hasReady) ?? heldBy ?? (hasReady && crashSuspects?.isHolding === true ? 'crashes' : null),
+  };
+}
+
+/** Returns a status without counts, which only the leader knows. */
+export function unknownStatus(isDown: boolean): QueueStatus {
+  return {
+    ready: 0,
+    unsettled: 0,
+    readyBytes: 0,
+    unsettledBytes: 0,
+    persistent: 0,
+    persistentBytes: 0,
+    inMemory: 0,
+    memoryBytes: 0,
+    consumers: 0,
+    exclusiveConsumerTag: null,
+    singleActiveConsumerTag: null,
+    consumerCapacity: 0,
+    headTimestamp: null,
+    oldestReadyMs: null,
+    state: isDown ? 'down' : 'running',
+    idleSinceMs: null,
+  };
+}
+
+function oldestReadyMs({ lanes, groups }: Contents, messageTimeMs: number): number | null {
+  let oldestMs: number | null = null;
+  for (const lane of lanes.all()) {
+    const first = groups?.blocked.oldest(lane.lane) ?? lane.peek();
+    if (first !== null) oldestMs = Math.max(oldestMs ?? 0, Math.round(messageTimeMs - first.arrivedAtMs));
+  }
+  return oldestMs;
+}
+
+function timestampOf(message: Message | null): number | string | null {
+  if (message === null) return null;
+  return decodeProperties(message.bytes, message.propertiesStart, message.propertiesEnd).timestamp;
+}
+
+export function consumersOf(queue: QueueParts, nowMs: number): readonly ConsumerStatus[] {
+  const statuses: ConsumerStatus[] = [];
+  for (const consumer of queue.scheduler.all()) {
+    const { holder, consumerTag, isAutoAck, isExclusive, priority, prefetch, description } = consumer.request;
+    const held = queue.unsettled.holder(holder);
+    const heldSinceMs = held === null ? 0 : held.heldSinceMs;
+    const credit = consumer.watch === null ? consumer.credit : null;
+    const isChannelFull = consumer.watch !== null && consumer.credit === 0;
+    statuses.push({
+      holder,
+      consumerTag,
+      isAutoAck,
+      isExclusive,
+      isActive: queue.scheduler.isActive(consumer),
+      priority,
+      prefetch: consumer.unsettledCount >= consumer.unsettledMax ? consumer.unsettledMax : prefetch,
+      credit,
+      noCreditMs: credit === 0 ? Math.max(0, Math.round(nowMs - consumer.hadCreditAtMs)) : null,
+      unsettled: consumer.unsettledCount,
+      oldestUnsettledMs: heldSinceMs === 0 ? null : Math.max(0, Math.round(nowMs - heldSinceMs)),
+      ackTimeoutMs: held?.timeoutMs ?? 0,
+      isOpen: consumer.isOpen && !isChannelFull,
+      description,
+    });
+  }
+  return statuses;
+}

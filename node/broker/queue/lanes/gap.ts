@@ -1,0 +1,94 @@
+/**
+ * The ready messages of a lane that are only on disk. There is no object for each
+ * of them: the gap has a range of positions, and exact counts and sizes.
+ */
+import { PositionSet } from '../../../../proto/base/position-set.ts';
+import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
+import type { RecoveredLane } from '../../../../storage/messages/message-store.ts';
+
+type Sums = Omit<RecoveredLane, 'lane' | 'handedOutBelow'>;
+const EMPTY: Sums = { count: 0, bodyBytes: 0 };
+
+export class Gap {
+  first = 0;
+  last = -1;
+  count = 0;
+  bytes = 0;
+  persistentCount = 0;
+  persistentBytes = 0;
+  /** The arrival of the first message, or of the one that was read before it. Null until the first read. */
+  arrivedAtMs: number | null = null;
+  /**
+   * Positions that a read may return although they are not ready. Clients may have held these messages since the
+   * previous leader. Or an operator has removed them, and the replicated log has not applied the settle yet.
+   */
+  private excluded: PositionSet | null = null;
+
+  /** Sets the messages that the log had when it was opened. */
+  recover(last: number, { count, bodyBytes, persistentCount, persistentBytes }: Sums): void {
+    this.first = 0;
+    this.last = last;
+    this.count = count;
+    this.bytes = bodyBytes;
+    this.persistentCount = persistentCount ?? count;
+    this.persistentBytes = persistentBytes ?? bodyBytes;
+  }
+
+  /** Appends a message that has left memory. */
+  add(item: QueuedMessage): void {
+    if (this.count === 0) {
+      this.first = item.position;
+      this.arrivedAtMs = item.arrivedAtMs;
+    }
+    this.last = item.position;
+    this.count++;
+    this.bytes += item.bodyBytes;
+    if (item.isPersistent) {
+      this.persistentCount++;
+      this.persistentBytes += item.bodyBytes;
+    }
+  }
+
+  subtract(item: QueuedMessage): void {
+    if (item.position < this.first) this.arrivedAtMs = item.arrivedAtMs;
+    this.count--;
+    this.bytes -= item.bodyBytes;
+    if (item.isPersistent) {
+      this.persistentCount--;
+      this.persistentBytes -= item.bodyBytes;
+    }
+  }
+
+  clear(): void {
+    this.recover(-1, EMPTY);
+  }
+
+  /** Returns whether a message that the log returned belongs to the gap. */
+  has(position: number): boolean {
+    return this.count > 0 && position >= this.first && position <= this.last && !this.isExcluded(position);
+  }
+
+  get hasExclusions(): boolean {
+    return this.excluded !== null;
+  }
+
+  isExcluded(position: number): boolean {
+    return this.excluded?.has(position) === true;
+  }
+
+  exclude(position: number): void {
+    this.excluded ??= new PositionSet();
+    this.excluded.add(position, position);
+  }
+
+  /**
+   * Forgets exclusions below `position`, which the lane never reads again. To copy less, it does nothing until half of
+   * the exclusions can be dropped.
+   */
+  forgetBelow(position: number): void {
+    const { excluded } = this;
+    if (excluded === null || position <= excluded.last(excluded.rangeCount >> 1)) return;
+    if (position > excluded.last(excluded.rangeCount - 1)) this.excluded = null;
+    else excluded.remove(0, position - 1);
+  }
+}

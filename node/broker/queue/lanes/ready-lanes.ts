@@ -1,0 +1,311 @@
+/**
+ * All ready messages of a queue: one lane for each priority in use, and their common memory window.
+ *
+ * Counts and sizes are always exact, including messages that are only on disk.
+ *
+ * In a quorum queue, lane 0 has the messages that arrived while the queue had no priorities. It therefore stands for the
+ * normal priority 4, and lane 4 for priority 0. Otherwise, new messages would overtake the whole backlog.
+ */
+import { PART_LANE } from '../../../../proto/entry/part-entry.ts';
+import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
+import type { QueueLog, RecoveredLane } from '../../../../storage/messages/message-store.ts';
+import type { QueueSettings } from '../settings/arguments.ts';
+import type { Behaviour } from '../settings/behaviour.ts';
+import { type LaneTotals, type PurgedFromDisk, ReadyLane } from './ready-lane.ts';
+import type { ContentWaiter } from './waiting-for-content.ts';
+
+/** Messages per read while a client waits, and while the queue only checks for expiry. */
+const READ_COUNT_WANTED = 2048;
+const READ_COUNT_IDLE = 32;
+/**
+ * Paging continues until memory use is at this share of the window, so that the next message does not start it again.
+ */
+const WINDOW_SHARE_AFTER_PAGING = 0.75;
+/** In a quorum queue: the priority of a message that has none. Priorities above it are high. */
+const NORMAL_PRIORITY = 4;
+const QUORUM_PRIORITY_MAX = 31;
+/** With weighted priorities, the oldest message is delivered after this many high ones. */
+const HIGH_WEIGHT = 2;
+
+/** Returns the lane of a message that has a priority. */
+export function laneOf(priority: number, { maxPriority, behaviour: { priorities } }: QueueSettings): number {
+  if (priorities === 'strict') return swapNormal(Math.min(priority, QUORUM_PRIORITY_MAX));
+  if (priorities === 'weighted') return priority > NORMAL_PRIORITY ? NORMAL_PRIORITY + 1 : 0;
+  // The last lane is reserved for the parts of large bodies in replicated logs.
+  return Math.min(priority, maxPriority, PART_LANE - 1);
+}
+
+/** Converts a priority of a quorum queue to its lane, and a lane to its priority. */
+function swapNormal(value: number): number {
+  return value === 0 || value === NORMAL_PRIORITY ? NORMAL_PRIORITY - value : value;
+}
+
+export class ReadyLanes {
+  readonly totals: LaneTotals = { count: 0, bytes: 0, memoryCount: 0, memoryBytes: 0 };
+  private noReadBeforeMs = 0;
+  private readonly windowBytesMax: number;
+  /** Highest priority first. */
+  private lanes: readonly ReadyLane[] = [];
+  /** With strict priorities, no lane before this index has messages. */
+  private top = 0;
+  private readonly isQuorum: boolean;
+  private priorities: Behaviour['priorities'] = 'strict';
+  /** Counts the deliveries from 0 to `HIGH_WEIGHT`, if priorities are weighted. */
+  private turn = 0;
+  /** The index of the lane whose message was peeked last. */
+  private peeked = 0;
+  /** Bytes that were in memory when `pageOut` could not page out any more. */
+  private stuckBytes = 0;
+
+  constructor(windowBytesMax: number, isQuorum = false) {
+    this.windowBytesMax = windowBytesMax;
+    this.isQuorum = isQuorum;
+  }
+
+  /** Sets the order of delivery in a quorum queue. Messages stay in their lanes. */
+  setPriorities(priorities: Behaviour['priorities']): void {
+    if (this.isQuorum) this.priorities = priorities;
+    this.top = 0;
+  }
+
+  /** Returns the priority of a lane. */
+  rankOf(lane: number): number {
+    return this.isQuorum ? swapNormal(lane) : lane;
+  }
+
+  get count(): number {
+    return this.totals.count;
+  }
+
+  get bytes(): number {
+    return this.totals.bytes;
+  }
+
+  get memoryBytes(): number {
+    return this.totals.memoryBytes;
+  }
+
+  /** The part of `memoryBytes` that paging cannot free: the first message of each lane, and the next requeued ones. */
+  get stayingBytes(): number {
+    let bytes = 0;
+    for (const lane of this.lanes) bytes += lane.peek()?.message?.memoryBytes ?? 0;
+    return Math.max(bytes, Math.min(this.stuckBytes, this.totals.memoryBytes));
+  }
+
+  get isOverWindow(): boolean {
+    return this.totals.memoryBytes > this.windowBytesMax;
+  }
+
+  recover(recovered: RecoveredLane, last: number): void {
+    this.laneOf(recovered.lane).recover(recovered, last);
+  }
+
+  /** Recovered messages are not read before this time. 0 once they are needed. See `FirstReads`. */
+  get firstReadAtMs(): number {
+    return this.noReadBeforeMs;
+  }
+
+  delayFirstRead(untilMs: number): void {
+    this.noReadBeforeMs = untilMs;
+  }
+
+  allowFirstRead(): void {
+    this.noReadBeforeMs = 0;
+  }
+
+  /** Records that a client holds a recovered message. */
+  claim(item: QueuedMessage): void {
+    this.laneOf(item.lane).claim(item);
+  }
+
+  handedOutBelow(lane: number): number {
+    return this.laneOf(lane).handedOutBelow;
+  }
+
+  push(item: QueuedMessage): void {
+    this.laneOf(item.lane).push(item);
+  }
+
+  /** @param isKept see `ReadyLane.requeue` */
+  requeue(item: QueuedMessage, isKept = !this.isOverWindow): void {
+    this.laneOf(item.lane).requeue(item, isKept);
+  }
+
+  /** Returns the next message for a consumer. Returns null if there is none, or if it must be read from disk first. */
+  peek(): QueuedMessage | null {
+    const lane = this.lanes.length > 1 && this.priorities !== 'strict' ? this.fairLane() : this.topLane();
+    this.peeked = this.top;
+    return lane === null ? null : lane.peek();
+  }
+
+  /** Like `peek`, but in a chosen lane. */
+  peekIn(lane: ReadyLane | null): QueuedMessage | null {
+    if (lane === null) return null;
+    this.peeked = this.lanes.indexOf(lane);
+    return lane.peek();
+  }
+
+  /** Removes the message that was peeked last. */
+  shift(): QueuedMessage {
+    const lane = this.lanes[this.peeked]!;
+    if (this.priorities === 'weighted' && lane.requeued.length === 0) this.turn = (this.turn + 1) % (HIGH_WEIGHT + 1);
+    return lane.shift();
+  }
+
+  /** Returns the lowest lane that has messages. A length limit drops from it first (behaviour 128). */
+  lowest(): ReadyLane | null {
+    for (let i = this.lanes.length - 1; i >= 0; i--) {
+      const lane = this.lanes[i]!;
+      if (!lane.isEmpty) return lane;
+    }
+    return null;
+  }
+
+  /** The lanes, highest priority first. Expiry checks the head of each. */
+  all(): readonly ReadyLane[] {
+    return this.lanes;
+  }
+
+  fetch(item: QueuedMessage): void {
+    this.laneOf(item.lane).fetch(item);
+  }
+
+  /** Starts the reads that the lanes need. @param isWanted a client waits for messages */
+  startReads(log: QueueLog, nowMs: number, isWanted: boolean): void {
+    if (isWanted) this.allowFirstRead();
+    if (nowMs < this.noReadBeforeMs) return;
+    const headBytesMax = this.headBytesMax();
+    const count = isWanted ? READ_COUNT_WANTED : READ_COUNT_IDLE;
+    for (let i = 0; i < this.lanes.length; i++) this.lanes[i]!.startReads(log, headBytesMax, count);
+  }
+
+  onRead(lane: number, items: QueuedMessage[], isEnd: boolean, waiter: ContentWaiter): void {
+    this.laneOf(lane).onRead(items, isEnd, waiter);
+  }
+
+  /**
+   * Pages out messages until the queue fits into its window.
+   * @returns true if it must be called again in the next turn
+   */
+  pageOut(log: QueueLog): boolean {
+    if (!this.isOverWindow) return false;
+    const before = this.totals.memoryBytes;
+    let isMore = false;
+    const target = this.windowBytesMax * WINDOW_SHARE_AFTER_PAGING;
+    const headBytesMax = this.headBytesMax();
+    const excessBefore = before - target;
+    let excess = excessBefore;
+    for (let i = this.lanes.length - 1; i >= 0 && excess > 0; i--) {
+      const lane = this.lanes[i]!;
+      if (!lane.page(log, excess, headBytesMax)) isMore = true;
+      excess -= lane.leavingMemoryBytes;
+    }
+    const isStuck = !isMore && excess === excessBefore && this.totals.memoryBytes === before;
+    this.stuckBytes = isStuck ? before : 0;
+    this.freePaged();
+    return isMore || (this.isOverWindow && this.totals.memoryBytes < before);
+  }
+
+  /** Calls `ReadyLane.pageTail` for each lane. Used for a queue without consumers. */
+  pageTails(log: QueueLog): void {
+    for (let i = 0; i < this.lanes.length; i++) this.lanes[i]!.pageTail(log);
+  }
+
+  /** Frees the paged messages that the log has stored. */
+  freePaged(): void {
+    for (let i = 0; i < this.lanes.length; i++) this.lanes[i]!.freePaged();
+  }
+
+  /** Empties all lanes, see `ReadyLane.purge`. */
+  purge(log: QueueLog, into: QueuedMessage[]): PurgedFromDisk {
+    let count = 0;
+    let persistentCount = 0;
+    let persistentBytes = 0;
+    for (const lane of this.lanes) {
+      const gone = lane.purge(log, into);
+      count += gone.count;
+      persistentCount += gone.persistentCount;
+      persistentBytes += gone.persistentBytes;
+    }
+    return { count, persistentCount, persistentBytes };
+  }
+
+  /** Forgets all messages without settling them. */
+  clear(): void {
+    this.lanes = [];
+    this.top = 0;
+    Object.assign(this.totals, { count: 0, bytes: 0, memoryCount: 0, memoryBytes: 0 });
+  }
+
+  /** See `ReadyLane.own`. */
+  own(first: number, until: number, countMax: number): number {
+    let next = until;
+    for (const lane of this.lanes) next = Math.min(next, lane.own(first, until, countMax));
+    return next;
+  }
+
+  private headBytesMax(): number {
+    let used = 0;
+    for (let i = 0; i < this.lanes.length; i++) if (!this.lanes[i]!.isEmpty) used++;
+    return this.windowBytesMax / 2 / Math.max(1, used);
+  }
+
+  private topLane(): ReadyLane | null {
+    const lanes = this.lanes;
+    while (this.top < lanes.length) {
+      const lane = lanes[this.top]!;
+      if (!lane.isEmpty) return lane;
+      this.top++;
+    }
+    this.top = 0;
+    return null;
+  }
+
+  /**
+   * Chooses the lane with the oldest message, so that no lane starves after a change of the behaviour. With weighted
+   * priorities, high messages come first while it is their turn. Returned messages precede all others.
+   */
+  private fairLane(): ReadyLane | null {
+    const { lanes } = this;
+    const isWeighted = this.priorities === 'weighted';
+    let best: ReadyLane | null = null;
+    let bestClass = -1;
+    for (let i = 0; i < lanes.length; i++) {
+      const lane = lanes[i]!;
+      if (lane.isEmpty) continue;
+      const isHighTurn = isWeighted && lane.lane > NORMAL_PRIORITY && this.turn < HIGH_WEIGHT;
+      const laneClass = lane.requeued.length > 0 ? 2 : isHighTurn ? 1 : 0;
+      if (
+        laneClass < bestClass ||
+        (laneClass === bestClass && (laneClass === 2 || lane.firstPosition > best!.firstPosition))
+      )
+        continue;
+      best = lane;
+      bestClass = laneClass;
+      this.top = i;
+    }
+    return best;
+  }
+
+  /** Returns a lane, and creates it at first use. Adjusts `top`, since the lane may get messages. */
+  private laneOf(number: number): ReadyLane {
+    const lanes = this.lanes;
+    for (let i = 0; i < lanes.length; i++) {
+      const lane = lanes[i]!;
+      if (lane.lane === number) {
+        if (i < this.top) this.top = i;
+        return lane;
+      }
+      if (this.rankOf(lane.lane) < this.rankOf(number)) return this.insertLane(i, number);
+    }
+    return this.insertLane(lanes.length, number);
+  }
+
+  private insertLane(index: number, number: number): ReadyLane {
+    const lane = new ReadyLane(number, this.totals);
+    // Unlike `splice`, this allocates no spare slots.
+    this.lanes = [...this.lanes.slice(0, index), lane, ...this.lanes.slice(index)];
+    this.top = 0;
+    return lane;
+  }
+}

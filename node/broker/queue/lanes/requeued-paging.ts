@@ -1,0 +1,119 @@
+/**
+ * Frees the content of requeued messages that will not be delivered soon. Messages that are not on disk yet are
+ * written first.
+ *
+ *   run: [ kept in memory | content on disk ... | leaving | not looked at yet ]
+ *                                                          ^ readFrom
+ *
+ * A message stays in memory if it is in no run, or if the log has too many chains to accept it.
+ */
+import { type QueuedMessage, StoreState } from '../../../../proto/entry/queued-message.ts';
+import type { QueueLog } from '../../../../storage/messages/message-store.ts';
+import { indexOf } from '../collections/ordered-ring.ts';
+import type { RequeuedMessages, RequeuedRun } from './requeued-messages.ts';
+
+/** Maximum number of messages at the front of each run that stay in memory. */
+const KEPT_COUNT_MAX = 256;
+/** Maximum number of messages that are paged out at a time. */
+const LEAVING_COUNT_MAX = 8192;
+/** Maximum number of messages that are examined in one turn. */
+const LOOKS_PER_TURN_MAX = 16_384;
+
+export class RequeuedPaging {
+  private readonly returned: RequeuedMessages;
+  /** Called with each message whose content may leave memory now. */
+  private readonly drop: (item: QueuedMessage) => void;
+  /** Messages that the log is writing, by position. */
+  private readonly leaving = new Map<number, QueuedMessage>();
+  private leavingBytes = 0;
+  private looksLeft = 0;
+
+  constructor(returned: RequeuedMessages, drop: (item: QueuedMessage) => void) {
+    this.returned = returned;
+    this.drop = drop;
+  }
+
+  get bytes(): number {
+    return this.leavingBytes;
+  }
+
+  /**
+   * Starts to page out `bytes`.
+   * @param keptBytesMax memory for the fronts of all runs
+   * @returns false if it must be called again in the next turn
+   */
+  page(log: QueueLog, bytes: number, keptBytesMax: number): boolean {
+    const { runs } = this.returned;
+    this.looksLeft = LOOKS_PER_TURN_MAX;
+    let left = bytes - this.leavingBytes;
+    for (const run of runs) {
+      if (left <= 0) return true;
+      left -= this.pageRun(log, run, left, keptBytesMax / runs.length);
+    }
+    return this.looksLeft > 0;
+  }
+
+  private pageRun(log: QueueLog, run: RequeuedRun, bytes: number, keptBytesMax: number): number {
+    const { items } = run;
+    let done = 0;
+    let index = Math.max(keptCount(run, keptBytesMax), indexOf(items, run.readFrom));
+    for (; index < items.length && done < bytes && this.leaving.size < LEAVING_COUNT_MAX; index++) {
+      if (this.looksLeft === 0) break;
+      this.looksLeft--;
+      const item = items.at(index);
+      run.readFrom = item.position + 1;
+      if (item.message === null) continue;
+      const { memoryBytes } = item.message;
+      if (this.leave(log, item, memoryBytes)) done += memoryBytes;
+    }
+    return done;
+  }
+
+  /** Starts to page out one message. Returns false if the message must stay in memory. */
+  private leave(log: QueueLog, item: QueuedMessage, memoryBytes: number): boolean {
+    if (item.storeState === StoreState.none) log.page(item);
+    if (item.storeState === StoreState.none) return false;
+    if (item.storeState === StoreState.stored) {
+      this.drop(item);
+    } else {
+      this.leaving.set(item.position, item);
+      this.leavingBytes += memoryBytes;
+    }
+    return true;
+  }
+
+  /** Called when the log has stored a commit. */
+  onStored(): void {
+    for (const item of this.leaving.values()) {
+      if (item.storeState !== StoreState.stored) return;
+      this.forget(item);
+      this.drop(item);
+    }
+  }
+
+  /** Called when a message was removed from `returned`. */
+  onTaken(item: QueuedMessage): void {
+    if (this.leaving.has(item.position)) this.forget(item);
+  }
+
+  private forget(item: QueuedMessage): void {
+    this.leaving.delete(item.position);
+    this.leavingBytes -= item.message!.memoryBytes;
+  }
+
+  /** Called when `returned` has been emptied. */
+  clear(): void {
+    this.leaving.clear();
+    this.leavingBytes = 0;
+  }
+}
+
+/** Returns how many messages at the front of a run stay in memory: at least one. */
+function keptCount({ items }: RequeuedRun, bytesMax: number): number {
+  let bytes = 0;
+  for (let index = 0; index < Math.min(items.length, KEPT_COUNT_MAX); index++) {
+    bytes += items.at(index).message?.memoryBytes ?? 0;
+    if (bytes > bytesMax) return Math.max(1, index);
+  }
+  return KEPT_COUNT_MAX;
+}

@@ -1,0 +1,459 @@
+/**
+ * Declares every queue argument with its policy key, the queue types that support it, and its valid values. Also
+ * defines which arguments a redeclaration must repeat.
+ *
+ * In: the arguments of queue.declare and the effective policy.
+ * Out: the settings of the queue, or a Refusal with RabbitMQ's exact text (behaviours 68, 71, 80 to 91).
+ * If both an argument and a policy set a number, the lower one applies. For other values, the argument takes precedence
+ * (behaviour 151).
+ *
+ * Must not know: exchanges, permissions, the owner of an exclusive queue.
+ */
+
+import type { QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
+import { stricterLimit, WORK_KEYS } from '../../../../cluster/metadata/work-keys.ts';
+import { type FieldTable, type FieldValue, fieldTypeName, findField } from '../../../../proto/amqp091/field-table.ts';
+import { queueText, resourceText } from '../../../../proto/base/resource-text.ts';
+import { ageMsOf } from '../../../../proto/stream/age.ts';
+import { differenceText, isEquivalent, valueText } from '../../base/field-values.ts';
+import { preconditionFailed, type Refusal } from '../../base/refusal.ts';
+import {
+  anything,
+  boolean,
+  type Check,
+  deadLetterRoutingKey,
+  deadLetterStrategy,
+  filterSize,
+  integerOf,
+  longString,
+  maxAge,
+  notNegative,
+  oneOf,
+  positive,
+  priorityRange,
+  queueMode,
+  queueType,
+  queueVersion,
+} from './argument-checks.ts';
+import { type Behaviour, selectedBehaviour } from './behaviour.ts';
+import {
+  invalidWorkArguments,
+  NO_WORK_SETTINGS,
+  type WorkSettings,
+  workArguments,
+  workSettings,
+} from './work-settings.ts';
+
+export type QueueTypeName = QueueDefinition['type'];
+export type Overflow = 'drop-head' | 'reject-publish' | 'reject-publish-dlx';
+
+/** The definition of the policy that applies, merged with the operator policy. Null if no policy applies. */
+export type EffectivePolicy = Readonly<Record<string, unknown>> | null;
+
+/** The settings that result from arguments and policy. Null means not set. */
+export interface QueueSettings extends WorkSettings {
+  readonly messageTtlMs: number | null;
+  /** The queue is deleted after this time without use. */
+  readonly expiresMs: number | null;
+  readonly maxLength: number | null;
+  readonly maxBytes: number | null;
+  readonly overflow: Overflow;
+  /** '' is the default exchange. */
+  readonly deadLetterExchange: string | null;
+  readonly deadLetterRoutingKey: string | null;
+  /** The strategy at-least-once: dead letters that a target refuses are retried. */
+  readonly isDeadLetterKept: boolean;
+  /** Highest priority level; 0 for a queue without priorities. */
+  readonly maxPriority: number;
+  readonly isSingleActive: boolean;
+  /** x-committed-delivery: a classic queue with replicas delivers only committed messages, like a quorum queue. */
+  readonly waitsForCommit: boolean;
+  /** A classic queue has a limit only together with retries or groups. */
+  readonly deliveryLimit: number | null;
+  readonly consumerTimeoutMs: number | null;
+  readonly behaviour: Behaviour;
+}
+
+/** Returns true if the queue dead-letters the messages that it refuses. */
+export function deadLettersRefused({ overflow, deadLetterExchange }: QueueSettings): boolean {
+  return overflow === 'reject-publish-dlx' && deadLetterExchange !== null;
+}
+
+export interface StreamSettings {
+  readonly maxAgeMs: number | null;
+  readonly maxBytes: number | null;
+  readonly segmentBytes: number | null;
+  readonly filterBytes: number;
+}
+
+export interface QueueProperties {
+  readonly isDurable: boolean;
+  readonly isExclusive: boolean;
+  readonly isAutoDelete: boolean;
+}
+
+export interface QueueArgument {
+  readonly name: string;
+  /** Key in a policy; null where policies cannot set it. */
+  readonly policyKey: string | null;
+  readonly kind: 'number' | 'string' | 'boolean';
+  readonly types: readonly QueueTypeName[];
+  readonly check: Check;
+}
+
+/** The names of the queue types in RabbitMQ's error texts. */
+export const RABBIT_TYPE_NAMES: Readonly<Record<QueueTypeName, string>> = {
+  classic: 'rabbit_classic_queue',
+  quorum: 'rabbit_quorum_queue',
+  stream: 'rabbit_stream_queue',
+};
+const BOTH: readonly QueueTypeName[] = ['classic', 'quorum'];
+const CLASSIC: readonly QueueTypeName[] = ['classic'];
+const QUORUM: readonly QueueTypeName[] = ['quorum'];
+const STREAM: readonly QueueTypeName[] = ['stream'];
+const ALL: readonly QueueTypeName[] = [...BOTH, ...STREAM];
+const FILTER_SIZE = 'x-stream-filter-size-bytes';
+/** Maximum message TTL: about 4,400 years, because a message's deadline has 48 bits on disk. */
+const MESSAGE_TTL_MS_MAX = 2 ** 47;
+
+/** `checkWorkArguments` checks these, because imports accept any value, as earlier releases did. */
+const WORK_ARGUMENTS = [...WORK_KEYS].map(([key, { kind }]) => argument(`x-${key}`, key, kind, ALL, anything));
+
+/** In RabbitMQ's order, because the client gets the error for the first invalid argument. */
+export const queueArguments: readonly QueueArgument[] = [
+  argument('x-expires', 'expires', 'number', BOTH, positive),
+  argument('x-message-ttl', 'message-ttl', 'number', BOTH, notNegative),
+  argument('x-dead-letter-exchange', 'dead-letter-exchange', 'string', BOTH, longString),
+  argument('x-dead-letter-routing-key', 'dead-letter-routing-key', 'string', BOTH, deadLetterRoutingKey),
+  argument('x-dead-letter-strategy', 'dead-letter-strategy', 'string', QUORUM, deadLetterStrategy),
+  argument('x-max-length', 'max-length', 'number', BOTH, notNegative),
+  argument('x-max-length-bytes', 'max-length-bytes', 'number', ALL, notNegative),
+  argument('x-max-in-memory-length', 'max-in-memory-length', 'number', QUORUM, notNegative),
+  argument('x-max-in-memory-bytes', 'max-in-memory-bytes', 'number', QUORUM, notNegative),
+  argument('x-max-priority', null, 'number', CLASSIC, priorityRange),
+  argument(
+    'x-overflow',
+    'overflow',
+    'string',
+    BOTH,
+    oneOf(['drop-head', 'reject-publish', 'reject-publish-dlx'], 'invalid_overflow'),
+  ),
+  argument('x-queue-mode', 'queue-mode', 'string', CLASSIC, queueMode),
+  argument('x-queue-version', 'queue-version', 'number', CLASSIC, queueVersion),
+  argument('x-single-active-consumer', null, 'boolean', BOTH, boolean),
+  argument('x-queue-type', null, 'string', ALL, queueType),
+  argument('x-quorum-initial-group-size', null, 'number', QUORUM, positive),
+  argument('x-max-age', 'max-age', 'string', STREAM, maxAge),
+  argument('x-stream-max-segment-size-bytes', 'stream-max-segment-size-bytes', 'number', STREAM, notNegative),
+  argument('x-initial-cluster-size', null, 'number', STREAM, positive),
+  argument(
+    'x-queue-leader-locator',
+    'queue-leader-locator',
+    'string',
+    ALL, // as in RabbitMQ 4; Spring sets it on its anonymous queues
+    oneOf(['client-local', 'balanced', 'random', 'least-leaders'], 'invalid_queue_locator_arg'),
+  ),
+  argument('x-delivery-limit', 'delivery-limit', 'number', QUORUM, anything), // not checked, as in RabbitMQ
+  argument('x-queue-master-locator', 'queue-master-locator', 'string', CLASSIC, anything),
+  argument('x-consumer-timeout', 'consumer-timeout', 'number', BOTH, notNegative),
+  ...WORK_ARGUMENTS,
+];
+
+/** The arguments that a redeclaration compares, by the type of the existing queue, in RabbitMQ's order. */
+const comparedArguments: Readonly<Record<QueueTypeName, readonly string[]>> = {
+  classic: namesFor('classic'),
+  stream: namesFor('stream'),
+  quorum: [
+    'x-dead-letter-exchange',
+    'x-dead-letter-routing-key',
+    'x-dead-letter-strategy',
+    'x-expires',
+    'x-max-length',
+    'x-max-length-bytes',
+    'x-max-in-memory-length',
+    'x-max-in-memory-bytes',
+    'x-overflow',
+    'x-single-active-consumer',
+    'x-queue-type',
+    'x-quorum-initial-group-size',
+    'x-delivery-limit',
+    'x-message-ttl',
+    'x-queue-leader-locator',
+    'x-consumer-timeout',
+  ],
+};
+
+/**
+ * Returns the queue type that a declaration asks for.
+ * @throws Refusal precondition-failed for an unknown type
+ */
+export function queueTypeOf(name: string, vhost: string, table: FieldTable, defaultType: QueueTypeName): QueueTypeName {
+  const value = findField(table, 'x-queue-type');
+  if (value === null) return defaultType;
+  const wrong = queueType(value);
+  if (wrong !== null) throw invalidArgument('x-queue-type', name, vhost, wrong);
+  return value.t === 'S' && (value.v === 'quorum' || value.v === 'stream') ? value.v : 'classic';
+}
+
+/**
+ * Checks the arguments of a new queue (behaviours 80 to 91).
+ * @throws Refusal precondition-failed for the first invalid argument
+ */
+export function checkQueueArguments(
+  name: string,
+  vhost: string,
+  type: QueueTypeName,
+  properties: QueueProperties,
+  table: FieldTable,
+): void {
+  const exchange = findField(table, 'x-dead-letter-exchange');
+  if (exchange !== null && exchange.t !== 'S') {
+    throw preconditionFailed(
+      `invalid type '${fieldTypeName(exchange)}' for arg 'x-dead-letter-exchange' in ${resourceText('queue', name, vhost)}`,
+    );
+  }
+  for (const rule of queueArguments) {
+    const value = rule.types.includes(type) ? findField(table, rule.name) : null;
+    const wrong = value === null ? null : rule.check(value, table);
+    if (wrong !== null) throw invalidArgument(rule.name, name, vhost, wrong);
+  }
+  for (const key of table.map(([key]) => key).sort()) {
+    const rule = queueArguments.find((known) => known.name === key);
+    if (rule === undefined || rule.types.includes(type)) continue;
+    if (key === 'x-delivery-limit' && type === 'classic' && declaresRetryOrGroups(table)) continue;
+    throw preconditionFailed(
+      `invalid arg '${key}' for ${resourceText('queue', name, vhost)} of queue type ${RABBIT_TYPE_NAMES[type]}`,
+    );
+  }
+  if (type !== 'classic') checkDurable(name, vhost, properties);
+  // Other types ignore this argument.
+  const size = type === 'stream' ? findField(table, FILTER_SIZE) : null;
+  const wrong = size === null ? null : filterSize(size);
+  if (wrong !== null) throw invalidArgument(FILTER_SIZE, name, vhost, wrong);
+}
+
+/** Checks the arguments of retries, groups and limits of deliveries. @throws Refusal precondition-failed */
+export function checkWorkArguments(name: string, vhost: string, table: FieldTable): void {
+  for (const [argumentName, expected] of invalidWorkArguments(table)) {
+    throw invalidArgument(
+      argumentName,
+      name,
+      vhost,
+      `${expected}, got ${valueAndType(findField(table, argumentName))}`,
+    );
+  }
+}
+
+/**
+ * Checks that a redeclaration matches the queue (behaviours 68 and 71). The caller checks exclusive use first.
+ * @param comparesWork see `hasComparedWorkArguments`
+ * @throws Refusal precondition-failed with the first difference
+ */
+export function checkQueueEquivalent(
+  existing: QueueDefinition,
+  properties: QueueProperties,
+  table: FieldTable,
+  comparesWork = false,
+): void {
+  const where = queueText(existing);
+  checkFlag('durable', where, existing.isDurable, properties.isDurable);
+  checkFlag('auto_delete', where, existing.isAutoDelete, properties.isAutoDelete);
+  const work = comparesWork ? comparedWorkArguments(existing.arguments, table) : [];
+  checkSameArguments(existing, table, [...comparedArguments[existing.type], ...work]);
+}
+
+/** The check of `relaxed_checks_on_redeclaration`, which ignores the flags. @throws Refusal precondition-failed */
+export function checkQueueSimilar(existing: QueueDefinition, table: FieldTable): void {
+  checkSameArguments(existing, table, [
+    ...['x-dead-letter-exchange', 'x-dead-letter-routing-key', 'x-expires', 'x-max-length', 'x-max-length-bytes'],
+    ...['x-single-active-consumer', 'x-message-ttl'],
+  ]);
+}
+
+function checkSameArguments(existing: QueueDefinition, table: FieldTable, names: readonly string[]): void {
+  const where = queueText(existing);
+  for (const name of names) {
+    const current = findField(existing.arguments, name);
+    const received = findField(table, name);
+    if (name === 'x-queue-type' && isClassicType(current) && isClassicType(received)) continue;
+    const difference = differenceOf(current, received);
+    if (difference !== null) throw preconditionFailed(`inequivalent arg '${name}' for ${where}: ${difference}`);
+  }
+}
+
+/**
+ * Combines arguments and policy. Ignores invalid values, which earlier releases could import.
+ * @param hasWorkQueues whether the feature `work_queues` is enabled
+ */
+export function effectiveSettings(
+  definition: QueueDefinition,
+  policy: EffectivePolicy,
+  hasWorkQueues = true,
+): QueueSettings {
+  const table = definition.arguments;
+  const overflow = stringSetting(table, policy, 'x-overflow');
+  const maxLength = numberSetting(table, policy, 'x-max-length');
+  const maxBytes = numberSetting(table, policy, 'x-max-length-bytes');
+  // As in RabbitMQ, at-least-once does not apply with drop-head, because the queue could not keep its limit.
+  const isDropping = (maxLength !== null || maxBytes !== null) && !overflow?.startsWith('reject-publish');
+  const { retry, groups, maxUnacked, rate } = hasWorkQueues ? workSettings(definition, policy) : NO_WORK_SETTINGS;
+  // Otherwise, broad policies that were written for quorum queues would drop messages of classic queues.
+  const isLimited = definition.type === 'quorum' || retry !== null || groups !== null;
+  const behaviour = selectedBehaviour(definition, policy);
+  const deliveryLimit = isLimited ? (deliveryLimitOf(table, policy) ?? behaviour.defaultDeliveryLimit) : null;
+  const messageTtlMs = numberSetting(table, policy, 'x-message-ttl');
+  return {
+    messageTtlMs: messageTtlMs === null ? null : Math.min(messageTtlMs, MESSAGE_TTL_MS_MAX),
+    expiresMs: numberSetting(table, policy, 'x-expires', 1),
+    maxLength,
+    maxBytes,
+    overflow: overflow === 'reject-publish' || overflow === 'reject-publish-dlx' ? overflow : 'drop-head',
+    deadLetterExchange: stringSetting(table, policy, 'x-dead-letter-exchange'),
+    deadLetterRoutingKey: stringSetting(table, policy, 'x-dead-letter-routing-key'),
+    isDeadLetterKept: !isDropping && stringSetting(table, policy, 'x-dead-letter-strategy') === 'at-least-once',
+    maxPriority: numberSetting(table, policy, 'x-max-priority') ?? 0,
+    isSingleActive: isTrue(findField(table, 'x-single-active-consumer')),
+    waitsForCommit: isTrue(findField(table, 'x-committed-delivery')),
+    deliveryLimit: deliveryLimit !== null && deliveryLimit < 0 ? null : deliveryLimit,
+    consumerTimeoutMs: numberSetting(table, policy, 'x-consumer-timeout'),
+    behaviour,
+    retry,
+    groups,
+    maxUnacked,
+    rate,
+  };
+}
+
+/** Returns the stricter delivery limit of argument and policy: negative for unlimited, and null if neither has one. */
+function deliveryLimitOf(table: FieldTable, policy: EffectivePolicy): number | null {
+  const own = numberSetting(table, null, 'x-delivery-limit', Number.NEGATIVE_INFINITY);
+  const set = numberSetting([], policy, 'x-delivery-limit', Number.NEGATIVE_INFINITY);
+  return own === null || set === null ? (own ?? set) : stricterLimit(own, set);
+}
+
+/** Combines the arguments and the policy of a stream. As in RabbitMQ, the policy takes precedence. */
+export function streamSettings({ arguments: table }: QueueDefinition, policy: EffectivePolicy): StreamSettings {
+  const number = (name: string): number | null => numberSetting([], policy, name) ?? numberSetting(table, null, name);
+  const age = stringSetting([], policy, 'x-max-age') ?? stringSetting(table, null, 'x-max-age');
+  const filterBytes =
+    numberFrom(16, policy?.['stream-filter-size-bytes']) ?? numberSetting(table, null, FILTER_SIZE, 16) ?? 16;
+  return {
+    maxAgeMs: ageMsOf(age ?? '') || null,
+    maxBytes: number('x-max-length-bytes'),
+    segmentBytes: number('x-stream-max-segment-size-bytes'),
+    filterBytes: Math.min(Math.floor(filterBytes), 255),
+  };
+}
+
+function argument(
+  name: string,
+  policyKey: string | null,
+  kind: QueueArgument['kind'],
+  types: readonly QueueTypeName[],
+  check: Check,
+): QueueArgument {
+  return { name, policyKey, kind, types, check };
+}
+
+function namesFor(type: QueueTypeName): readonly string[] {
+  return queueArguments
+    .filter((rule) => rule.types.includes(type) && !WORK_ARGUMENTS.includes(rule))
+    .map(({ name }) => name);
+}
+
+/**
+ * Returns only arguments that the redeclaration has, because clients such as those of STOMP cannot repeat them. Returns
+ * none if the queue was imported with invalid values, which an earlier release or RabbitMQ has ignored.
+ */
+function comparedWorkArguments(current: FieldTable, received: FieldTable): readonly string[] {
+  if (invalidWorkArguments(current).size > 0) return [];
+  const names = Object.keys(workArguments(received)).map((key) => `x-${key}`);
+  const hasLimit = declaresRetryOrGroups(current) && findField(received, 'x-delivery-limit') !== null;
+  return hasLimit ? [...names, 'x-delivery-limit'] : names;
+}
+
+function declaresRetryOrGroups(table: FieldTable): boolean {
+  const { 'delayed-retry-type': type = 'disabled', 'message-group-by': by } = workArguments(table);
+  return type !== 'disabled' || by !== undefined;
+}
+
+function checkDurable(name: string, vhost: string, properties: QueueProperties): void {
+  const wrong = properties.isAutoDelete
+    ? 'auto-delete'
+    : properties.isExclusive
+      ? 'exclusive-owner'
+      : properties.isDurable
+        ? null
+        : 'non-durable';
+  if (wrong !== null) throw preconditionFailed(`invalid property '${wrong}' for ${resourceText('queue', name, vhost)}`);
+}
+
+// Equivalence
+
+/** Returns whether a value of x-queue-type means classic. A missing value does. */
+export function isClassicType(value: FieldValue | null): boolean {
+  return value === null || (value.t === 'S' && value.v === 'classic');
+}
+
+function checkFlag(flag: string, where: string, current: boolean, received: boolean): void {
+  if (current === received) return;
+  throw preconditionFailed(
+    `inequivalent arg '${flag}' for ${where}: received '${received}' but current is '${current}'`,
+  );
+}
+
+/** Describes how two values differ, or returns null if they are equivalent. Integer width does not matter. */
+function differenceOf(current: FieldValue | null, received: FieldValue | null): string | null {
+  if (current === null && received === null) return null;
+  if (current === null || received === null) {
+    return `received ${valueAndType(received)} but current is ${valueAndType(current)}`;
+  }
+  if (isEquivalent(current, received)) return null;
+  return differenceText(received, current);
+}
+
+function valueAndType(value: FieldValue | null): string {
+  return value === null ? 'none' : `the value '${valueText(value)}' of type '${fieldTypeName(value)}'`;
+}
+
+// Settings
+
+/**
+ * Returns a numeric setting from the argument and the policy.
+ * @param least a value below this one counts as absent
+ */
+function numberSetting(table: FieldTable, policy: EffectivePolicy, name: string, least = 0): number | null {
+  const own = findField(table, name);
+  const fromArgument = numberFrom(least, own === null ? null : integerOf(own));
+  const key = policyKeyOf(name);
+  const set = key === null || policy === null ? null : policy[key];
+  const fromPolicy = numberFrom(least, set);
+  if (fromArgument === null) return fromPolicy;
+  return fromPolicy === null ? fromArgument : Math.min(fromArgument, fromPolicy);
+}
+
+function numberFrom(least: number, value: unknown): number | null {
+  return typeof value === 'number' && Number.isFinite(value) && value >= least
+    ? Math.min(value, Number.MAX_SAFE_INTEGER)
+    : null;
+}
+
+function stringSetting(table: FieldTable, policy: EffectivePolicy, name: string): string | null {
+  const own = findField(table, name);
+  if (own !== null && own.t === 'S') return own.v;
+  const key = policyKeyOf(name);
+  const set = key === null || policy === null ? null : policy[key];
+  return typeof set === 'string' ? set : null;
+}
+
+function policyKeyOf(name: string): string | null {
+  return queueArguments.find((rule) => rule.name === name)?.policyKey ?? null;
+}
+
+function isTrue(value: FieldValue | null): boolean {
+  return value !== null && value.t === 't' && value.v;
+}
+
+function invalidArgument(argumentName: string, name: string, vhost: string, term: string): Refusal {
+  return preconditionFailed(`invalid arg '${argumentName}' for ${resourceText('queue', name, vhost)}: ${term}`);
+}

@@ -1,0 +1,69 @@
+/**
+ * The rules of quorum queues that differ between the versions of RabbitMQ, selected by `quorum_queue_behaviour`.
+ * All other queues follow those of 3.13.
+ *
+ * Source: RabbitMQ 3.13.7 and 4.2.5; the release notes of 4.0 and 4.3.
+ */
+import type { QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
+import {
+  BEHAVIOUR_PARAMETER,
+  type BehaviourName,
+  behaviourNameOf,
+} from '../../../../cluster/metadata/quorum-behaviour.ts';
+import { isExemptFromWork } from './work-settings.ts';
+
+export interface Behaviour {
+  readonly defaultDeliveryLimit: number | null;
+  /** Only failures count against the delivery limit and in x-delivery-count. x-acquired-count shows all returns. */
+  readonly countsOnlyFailures: boolean;
+  /** A first delivery in AMQP 0-9-1 has an x-delivery-count of 0. */
+  readonly showsZeroCount: boolean;
+  /** A message returns to its position even if the queue has no delivery limit. */
+  readonly returnsInPlace: boolean;
+  /** weighted: two messages with a high priority are delivered for each normal one. */
+  readonly priorities: 'none' | 'weighted' | 'strict';
+  /** A consumer with a higher x-priority replaces the single active consumer. */
+  readonly replacesActive: boolean;
+  /** An ack timeout ends only the subscription, instead of its channel or connection. */
+  readonly cancelsOnTimeout: boolean;
+}
+
+const BEHAVIOURS: Readonly<Record<BehaviourName, Behaviour>> = {
+  '3.13': {
+    defaultDeliveryLimit: null,
+    countsOnlyFailures: false,
+    showsZeroCount: true,
+    returnsInPlace: false,
+    priorities: 'none',
+    replacesActive: false,
+    cancelsOnTimeout: false,
+  },
+  '4.0': {
+    defaultDeliveryLimit: 20,
+    countsOnlyFailures: false,
+    showsZeroCount: false,
+    returnsInPlace: false,
+    priorities: 'weighted',
+    replacesActive: true,
+    cancelsOnTimeout: false,
+  },
+  '4.3': {
+    defaultDeliveryLimit: 20,
+    countsOnlyFailures: true,
+    showsZeroCount: false,
+    returnsInPlace: true,
+    priorities: 'strict',
+    replacesActive: true,
+    cancelsOnTimeout: true,
+  },
+};
+
+export function selectedBehaviour(queue: QueueDefinition, policy: Readonly<Record<string, unknown>> | null): Behaviour {
+  const isSelectable = queue.type === 'quorum' && !isExemptFromWork(queue);
+  return BEHAVIOURS[(isSelectable ? behaviourNameOf(policy?.[BEHAVIOUR_PARAMETER]) : null) ?? '3.13'];
+}
+
+/** Returns the current behaviour of a `Queue`. */
+export function behaviourOf(queue: { readonly settings?: { readonly behaviour: Behaviour } }): Behaviour {
+  return queue.settings?.behaviour ?? BEHAVIOURS['3.13'];
+}
