@@ -4,7 +4,13 @@
  *
  *   end of the log | skipped positions | publishes ...
  *
- * A message that is settled meanwhile is not encoded: the log skips its position.
+ * A message that is settled meanwhile is not encoded: the log skips its position. Its publisher is confirmed without
+ * any write, which is safe because a consumer has taken the message (decision 0040).
+ *
+ * Two things must hold. First, the messages enter the log at the positions that they were delivered with, because
+ * settles and claims name them by position (rule 3). So nothing else may be appended before them. Second, they must be
+ * in the log before the queue gets a follower or another leader. Transient ones are confirmed already, and a follower
+ * would otherwise count as in sync without having them.
  */
 import { RingQueue } from '../../proto/base/ring-queue.ts';
 import { MESSAGE_OVERHEAD_BYTES } from '../../proto/entry/message.ts';

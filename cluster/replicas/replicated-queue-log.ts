@@ -94,8 +94,9 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   private readonly mayRequeue: () => boolean;
   private listener: QueueLogListener | null = null;
   /**
-   * Every appended message until its commit, also if it was delivered, confirmed or settled meanwhile. The commit sets its
-   * `storeState`. The queue has two lists of its own, which messages leave earlier: `ReadyAfterCommit` and `PendingConfirms`.
+   * Every appended message until its commit, also if it was delivered, confirmed or settled meanwhile. The commit sets
+   * its `storeState`. The queue has two lists of its own, which messages leave earlier: `ReadyAfterCommit` and
+   * `PendingConfirms`.
    */
   private readonly uncommitted = new RingQueue<QueuedMessage>();
   /** Settled ranges that are not in the log yet, as pairs of first and last position. */
@@ -443,7 +444,10 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     else this.appendUnsent();
   }
 
-  /** True if `appendUnsent` has work. False while an earlier settle is uncommitted, so that settles cause one commit at a time. */
+  /**
+   * True if `appendUnsent` has work. False while an earlier settle is uncommitted, so that settles cause one commit at
+   * a time.
+   */
   get hasSettlesToSend(): boolean {
     const hasUnwritten = this.sliced.length > 0 || this.deferred.length > 0;
     return this.hasUnsent && this.settledAt <= this.leader.watermark && !hasUnwritten && !this.isEnded;

@@ -52,8 +52,8 @@ export class DeliveryBound {
   /** The last of all these bounds, unless it still has to be appended. */
   private newest: Bound;
   /**
-   * `urgent` is `unsent` while a client waits. This class must remember that, because the leader forgets a `hurry` at its
-   * next batch, which may precede `append`.
+   * `urgent` is `unsent` while a client waits. This class must remember that, because the leader forgets a `hurry` at
+   * its next batch, which may precede `append`.
    */
   private newestState: 'appended' | 'unsent' | 'urgent' = 'appended';
   /** True if `isWitnessed` has returned false, and the user has not got `onMoreAllowed` for it yet. */
@@ -100,8 +100,12 @@ export class DeliveryBound {
   }
 
   /**
-   * Allows nothing until an inherited open bound is committed again. A former leader may have appended a lower one that
-   * this log lacks. It could lead next with that bound, unless it has stored an operation of this epoch.
+   * Allows nothing until an inherited open bound is committed again (rule 36).
+   *
+   * The former leader may have lowered the bound just before it failed, so that only its own log has the lower one.
+   * Suppose that this leader delivered under the inherited bound without writing anything, and the former leader were
+   * then elected again. It would find its lower bound, and deliver the same messages as new. A commit in this epoch
+   * prevents that, because every replica that can be elected has then truncated the operations that this log lacks.
    */
   renew(): void {
     if (this.isPair && !this.leader.inheritance.isPairHandedOver) this.want(this.inherited); // the same holds for the flag
@@ -165,7 +169,17 @@ export class DeliveryBound {
     return this.committed.isOpen && (!this.isChanging || (this.wanted.isOpen && this.uncommitted.every(isOpen)));
   }
 
-  /** Returns the position below which the messages of a lane may be handed out. */
+  /**
+   * Returns the position below which the messages of a lane may be handed out (rule 36).
+   *
+   * The log does not record deliveries. A new leader marks as redelivered only what is below the last bound in its own
+   * log, so every delivered message must be below that bound. This leader cannot know which one that will be: the
+   * successor has the committed bound, and may have any number of the uncommitted ones. Therefore the lowest of them
+   * all applies.
+   *
+   * If a higher bound applied before its commit, a successor that lacks it would deliver a message a second time as
+   * new. If a lower bound applied only after its commit, the same would happen with a successor that already has it.
+   */
   below(lane: number): number {
     let below = this.committed.below(lane);
     if (!this.isChanging) return below;
@@ -192,7 +206,9 @@ export class DeliveryBound {
     if (this.isChanging) this.leader.hurry();
   }
 
-  /** Appends the wanted bound, unless too many are uncommitted. Every message that was handed out must be in the log. */
+  /**
+   * Appends the wanted bound, unless too many are uncommitted. Every message that was handed out must be in the log.
+   */
   append(): void {
     if (!this.isUnsent) return;
     if (this.lone === 'wanted') {
@@ -201,7 +217,9 @@ export class DeliveryBound {
     } else if (this.uncommitted.length < UNCOMMITTED_MAX) this.appendAs('plain');
   }
 
-  /** Lets the user lower the bound, and appends it as the last one of this epoch. Nothing may be handed out afterwards. */
+  /**
+   * Lets the user lower the bound, and appends it as the last one of this epoch. Nothing may be handed out afterwards.
+   */
   appendLast(): void {
     this.user?.onLastBound();
     if (this.isUnsent || this.isPair) this.appendAs('last');
@@ -233,6 +251,18 @@ export class DeliveryBound {
     this.user?.onMoreAllowed();
   }
 
+  /**
+   * Begins and ends a lone bound (rule 61).
+   *
+   * A follower that hangs stays in the in-sync set for up to a minute (rule 55), and nothing is committed meanwhile.
+   * Consumers would stop at the committed bound, although this node is healthy. But a bound needs its commit only to
+   * reach the next leader. It is just as safe if that leader will learn that its own bound is too low, because it then
+   * marks all messages.
+   *
+   * So the lone bound must not apply before `isLoneBoundSafe`. Otherwise the follower could take over, trust its old
+   * bound, and deliver as new what consumers have already had. Publishers are not affected: their confirms still wait
+   * for the commit.
+   */
   private advanceLone(nowMs: number): void {
     const { leader, user } = this;
     const isStalled = this.measureStall(nowMs);

@@ -54,7 +54,16 @@ export function provenCommitted(replica: Replica, join: JoinFrame): number {
 }
 
 /**
- * Creates the answer to a join.
+ * Creates the answer to a join (rules 23 and 24).
+ *
+ * Afterwards, the follower's log must equal the leader's. Truncating at the cut is enough only if the follower has
+ * applied nothing above it, because a settle that has deleted a message cannot be undone. The leader must also still
+ * have every operation after the cut, and it keeps operations only in its tail. Its disk has just the live messages.
+ *
+ * In all other cases, the leader sends its state instead of its operations: which messages are live at the watermark,
+ * with the history and the publishers at that position. These must be taken in one turn and at one position. If the
+ * publishers were newer than the messages, the follower would take a lost publish for a duplicate once it leads. The
+ * position must be committed, because a state cannot be truncated like operations.
  * @param isUncompared true if the leader's log was not compared with the follower's log before the promotion
  */
 export function answerJoin(replica: Replica, join: JoinFrame, isUncompared: boolean): JoinAnswer {

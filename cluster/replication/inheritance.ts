@@ -1,6 +1,14 @@
 /**
- * Decides whether a new leader can trust the bound in its log. It cannot if a former leader has delivered under a bound
- * that this log lacks. The roster shows that, except in a pair, where the join of the other replica does.
+ * Decides whether a new leader can trust the bound in its log.
+ *
+ * The bound must include every message that a consumer may have had. That normally holds, because a leader delivers
+ * only below a committed bound. It does not hold if a former leader has delivered under a lone bound that this log
+ * lacks, or if this replica was promoted although it was not in sync. The bound is then stale. A leader that trusted it
+ * would deliver messages a second time without marking them, so it must replace the bound by an open and doubtful one.
+ *
+ * The roster shows both cases, except in a pair, where only the join of the other replica shows a lone bound. The queue
+ * stays closed until that join arrives. If it does not arrive, the bound counts as stale: marking too many messages is
+ * allowed, but marking too few is not.
  *
  * Source: replication rules 36, 37, 62 and 63.
  */

@@ -68,7 +68,10 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
   private nowMs: number;
   /** True if the followers must be sent the watermark even without new operations. */
   isWatermarkDue = false;
-  /** `due` lasts from `hurry` or `endDelay` until `onBatchSent`. Clients are waiting for the first batch of a new leader. */
+  /**
+   * `due` lasts from `hurry` or `endDelay` until `onBatchSent`. Clients are waiting for the first batch of a new
+   * leader.
+   */
   private nextBatch: 'may-wait' | 'due' = 'due';
   /** The last time at which `advance` found that `lastSeen` was committed, which means that commits keep up. */
   private flowedMs: number;
@@ -217,7 +220,14 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     return this.role.loneRoute === 'pair' && this.role.inSync.length === 2;
   }
 
-  /** True if every replica that can lead next has the last lone bound, or will learn that it lacks it (rule 61). */
+  /**
+   * True if every replica that can lead next has the last lone bound, or will learn that it lacks it (rule 61).
+   *
+   * There are three ways. The bound is committed, so all of them have it. Or the roster names its position, and a new
+   * leader compares that with the end of its log (rule 62). Or the bound is on this disk, and no other replica can
+   * deliver before it has asked this one (rule 63). A pair needs the third way, because two nodes cannot change the
+   * roster while one hangs.
+   */
   get isLoneBoundSafe(): boolean {
     const { loneAt, replica } = this;
     const noted = this.role.loneBound;
@@ -336,7 +346,9 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     return this.nextBatch === 'due';
   }
 
-  /** Ends the delay of new operations and requests a `flush`, because a client may be waiting until they are committed. */
+  /**
+   * Ends the delay of new operations and requests a `flush`, because a client may be waiting until they are committed.
+   */
   hurry(): void {
     this.nextBatch = 'due';
     this.output.wake();
@@ -558,7 +570,18 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     return feed === undefined ? UNKNOWN : Math.max(feed.stored, feed.fetched);
   }
 
-  /** Recomputes the watermark, and reports it if it has risen (rules 6 to 8). */
+  /**
+   * Recomputes the watermark, and reports it if it has risen (rules 6 to 8).
+   *
+   * Publishers get their confirms at the watermark, so every replica that can be elected must have stored the log up to
+   * it. That is why the minimum is taken over the required set, and not over the in-sync set that this node has
+   * applied. The metadata may already have accepted a proposal that adds a replica. If the watermark passed that
+   * replica, it could be elected without a confirmed message.
+   *
+   * A follower without a feed counts as UNKNOWN, which stops the watermark. Its earlier answers prove nothing, because
+   * it may have truncated its log or lost its disk since then. The watermark never falls, because replicas have deleted
+   * the messages that were settled below it (rule 4).
+   */
   private advanceWatermark(): void {
     const { replica } = this;
     const { required } = this.set;

@@ -276,8 +276,13 @@ export class Replica implements ReplicaLogListener {
   }
 
   /**
-   * Starts a diff sync: truncates the log, then writes the whole answer in one batch. Live messages that are
-   * already here are kept (rule 25).
+   * Starts a diff sync: truncates the log, then writes the whole answer in one batch. Live messages that are already
+   * here are kept (rule 25).
+   *
+   * From here on, the log ends at the sync point or later, although it lacks the wanted messages. The mark of the open
+   * sync must therefore reach the disk together with the new end. After a crash between two batches, the replica would
+   * look complete, and could be elected without confirmed messages. For the same reason, it reports no stored position
+   * until `endSync` (rule 27).
    */
   startSync(answer: SyncAnswer): void {
     const { cut, position: until, live, diff = new LiveDiff() } = answer;

@@ -1,6 +1,7 @@
 /**
- * The watches that backups keep on the queues that this node leads (`node/broker/queue/contents/backup-watches.ts`). They are only in
- * memory, and end if their backup falls silent. A backup notices a missing watch when it reads the queue.
+ * The watches that backups keep on the queues that this node leads (`node/broker/queue/contents/backup-watches.ts`).
+ * They are only in memory, and end if their backup falls silent. A backup notices a missing watch when it reads the
+ * queue.
  */
 
 import type { BackupWatch, WatchBudget } from '../../broker/queue/contents/backup-watches.ts';

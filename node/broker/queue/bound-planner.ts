@@ -8,6 +8,9 @@
  * The last two are decided for each lane. A bound moves when half of its lead is used, and travels with the settles.
  * If a delivery has to wait for it nevertheless, the lead is multiplied.
  *
+ * Safety does not depend on these choices, because `DeliveryBound` allows no delivery beyond the bound. With too short
+ * a lead, consumers wait for commits. With too long a lead, a failover marks many messages that no consumer has had.
+ *
  * Source: replication rule 36, decision 0009.
  */
 import { Bound } from '../../../cluster/replication/bound.ts';
@@ -66,9 +69,14 @@ export class BoundPlanner implements BoundUser {
   /** The sum of the prefetches, and the number of consumers for which it was computed in this period. */
   private prefetch = 0;
   private consumerCount = -1;
-  /** True if a message was beyond the bound. It ends when more is allowed, or when a `plan` leaves the bound as it is. */
+  /**
+   * True if a message was beyond the bound. It ends when more is allowed, or when a `plan` leaves the bound as it is.
+   */
   private isRaiseNeeded = false;
-  /** True if the last message that was offered to `allowsDelivery` was beyond the bound, and nothing more has been allowed since. */
+  /**
+   * True if the last message that was offered to `allowsDelivery` was beyond the bound, and nothing more has been
+   * allowed since.
+   */
   private isDeliveryWaiting = false;
   /** True if the lead has grown since the last `plan`. A bound that is still uncommitted is then too low. */
   private hasGrown = false;

@@ -258,7 +258,16 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
     return (!this.isAllReady || this.boundPlanner?.awaitsOpenBound === true) && this.positions?.isFlowing === true;
   }
 
-  /** Returns whether a message may be delivered before its commit (rule 8). It must not overtake a waiting one. */
+  /**
+   * Returns whether a message may be delivered before its commit (rule 8).
+   *
+   * A confirm promises that the message survives this node, but a delivery promises nothing of that kind. If this node
+   * fails first, the publisher's node repeats the publish, and the next leader marks it as redelivered (rule 22). So a
+   * classic queue need not make its consumers wait for the replicas.
+   *
+   * That is not enough where a repetition breaks a promise, as `needsCommit` lists. And a message must never pass one
+   * that waits for its commit, because a lane must be in order of position: its bound is a single number.
+   */
   private mayHandOut(item: QueuedMessage): boolean {
     if (this.needsCommit(item)) return false;
     if (this.boundPlanner?.awaitsOpenBound === true) return false; // or a length limit would drop what a consumer could take
@@ -396,7 +405,9 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
     this.queue.wake();
   }
 
-  /** True while messages wait for their content, to be copied to the tail or for a backup. Their end wakes the queue. */
+  /**
+   * True while messages wait for their content, to be copied to the tail or for a backup. Their end wakes the queue.
+   */
   get isCopying(): boolean {
     return this.pendingCopies !== null && this.pendingCopies.count > 0;
   }
@@ -435,7 +446,9 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
     this.groups = null;
   }
 
-  /** Begins to keep the messages that leave the queue, for a backup. @param from all positions below it have been read */
+  /**
+   * Begins to keep the messages that leave the queue, for a backup. @param from all positions below it have been read
+   */
   watchForBackup(budget: WatchBudget, from: number): BackupWatch {
     this.backupWatches ??= new BackupWatches();
     return new BackupWatch(this.backupWatches, this, budget, from);

@@ -42,9 +42,12 @@ export class PendingDeadLetters implements DeadLetterSink {
   /** Dead letters that wait for their own content, or for that of an earlier one. Created at first use. */
   private unpublished: RingQueue<QueuedMessage> | null = null;
   /**
-   * Messages that are not committed yet. They are dead-lettered only after their commit, because a publish that is
-   * repeated after a failover would otherwise be dead-lettered twice. Like deliveries, they also wait for the bound, and
-   * while this node may have been replaced (rules 36 and 57). A lone leader does not wait for the commit (rule 64).
+   * Dead letters that may not be sent yet. A dead letter cannot be taken back, so three conditions must hold first.
+   *
+   * Its message must be committed, or a publish that is repeated after a failover would be dead-lettered twice. Only a
+   * lone leader accepts that risk (rule 64). It must be below the bound, so that the next leader marks its own dead
+   * letter as a repetition (rule 36). And this node must have witnesses, or it could dead-letter a message that a
+   * consumer of its successor has acknowledged (rule 57).
    */
   private awaitingCommit: QueuedMessage[] = [];
   /** True if some of them may wait only for witnesses, whose return is reported up to a tick late. */
@@ -80,7 +83,9 @@ export class PendingDeadLetters implements DeadLetterSink {
     return this.awaitingCommit.length > 0;
   }
 
-  /** A hand-over does not stop dead letters, because the next leader would mark the messages that have left their lanes. */
+  /**
+   * A hand-over does not stop dead letters, because the next leader would mark the messages that have left their lanes.
+   */
   private get isWitnessed(): boolean {
     return this.owner.boundPlanner?.isWitnessed !== false;
   }
@@ -98,7 +103,9 @@ export class PendingDeadLetters implements DeadLetterSink {
     return this.begunThisTurn < DEAD_LETTERS_COUNT_MAX && this.hasRoomInFlight;
   }
 
-  /** Dead letters for a stalled target must not stop those for other targets, or the consumers behind an expired one. */
+  /**
+   * Dead letters for a stalled target must not stop those for other targets, or the consumers behind an expired one.
+   */
   private get hasRoomInFlight(): boolean {
     const { flow } = this;
     if (flow?.isOpen === false) return false;

@@ -9,7 +9,8 @@
  * holds nothing, such as the one that has restarted. Trials double in length until a crash is explained.
  *
  * Once a message has crashed a worker alone, each crash during its trial counts, except that it must be alone to exceed
- * the limit. Only the counts are stored. A new leader has no suspects, which costs crashes, but counts none for another message.
+ * the limit. Only the counts are stored. A new leader has no suspects, which costs crashes, but counts none for another
+ * message.
  */
 import type { Clock } from '../../../../proto/base/clock.ts';
 import { type QueuedMessage, StoreState } from '../../../../proto/entry/queued-message.ts';

@@ -168,8 +168,10 @@ export class Dispatcher implements BudgetWaiter {
   }
 
   /**
-   * Delivers until no consumer can take more, no message is ready, the throttle closes, or the limit of the turn is reached.
-   * @returns true if all ready messages were offered to the consumers. A closed throttle does not keep them from expiring
+   * Delivers until no consumer can take more, no message is ready, the throttle closes, or the limit of the turn is
+   * reached.
+   * @returns true if all ready messages were offered to the consumers. A closed throttle does not keep them from
+   * expiring
    */
   dispatch(): boolean {
     if (this.isDispatching || this.queue.isOpening || this.queue.waiters.hasGets || this.queue.released.isRequeuing)

@@ -2,8 +2,8 @@
  * Decides whether a queue may deliver at this moment: pause, `max-unacked` and `delivery-rate`. All deliveries pass the
  * leader, so these limits hold for the whole cluster. A queue without them has no throttle.
  *
- * The rate is kept by a schedule: each delivery takes the next token (as in a token bucket), and tokens are one interval
- * apart. A token counts as taken at its scheduled time, so late timers do not lower the rate.
+ * The rate is kept by a schedule: each delivery takes the next token (as in a token bucket), and tokens are one
+ * interval apart. A token counts as taken at its scheduled time, so late timers do not lower the rate.
  *
  * Source: the generic cell rate algorithm (ITU-T I.371).
  */

@@ -25,7 +25,9 @@ const COUNT_MAX = 0xffff_ffff;
 /** Maximum number of ready messages that `findDelayed` passes. Delayed ones behind them count as ready until reached. */
 const PASSED_COUNT_MAX = 100_000;
 
-/** The contents of the queue. Its methods, and `lanes.requeue`, are the four places to which a returned message can go. */
+/**
+ * The contents of the queue. Its methods, and `lanes.requeue`, are the four places to which a returned message can go.
+ */
 export interface RequeuerOwner {
   readonly settings: QueueSettings;
   readonly typeRules: QueueTypeRules;
@@ -47,7 +49,9 @@ export class Requeuer {
   private readonly contents: RequeuerOwner;
   private readonly context: QueueContext;
   private readonly random: SeededRandom;
-  /** True from `releaseAll` until `onStoredReleased`. The due times that are still on disk are older, and do not apply. */
+  /**
+   * True from `releaseAll` until `onStoredReleased`. The due times that are still on disk are older, and do not apply.
+   */
   private ignoresStored = false;
   /** True once a delayed message was copied to the tail. It is set aside only when it is first in its lane. */
   private hasDelayedCopies = false;

@@ -7,7 +7,8 @@ import type { RetrySettings } from '../settings/work-settings.ts';
 /**
  * Why a delivered message comes back. Only `requeued` can move it to the tail, and `restored` is never delayed.
  * - requeued: the client has asked for it. This is a failure if its `Modification` says so
- * - a `ReleaseCause`: `abandoned` and `closed` are failures. `Dispatcher.countedReturnsOf` decides which messages are spared instead
+ * - a `ReleaseCause`: `abandoned` and `closed` are failures. `Dispatcher.countedReturnsOf` decides which messages are
+ *   spared instead
  * - restored: the delivery did not arrive
  */
 export type ReturnCause = 'requeued' | 'restored' | ReleaseCause;
