@@ -7,7 +7,7 @@ import { randomUUID } from 'node:crypto';
 import { PART_TEXT_CHARS_MAX } from '../../../cluster/metadata/batch-parts.ts';
 import type { Command, CommandReply } from '../../../cluster/metadata/commands.ts';
 import type { ParameterDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
-import { type MetadataClient, MetadataUnavailable } from '../../../cluster/metadata-client.ts';
+import { type MetadataClient, MetadataUnavailable, type MetadataView } from '../../../cluster/metadata-client.ts';
 import { isPasswordOf, type PasswordHash } from '../../access/password-hash.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { Slices } from '../../base/slices.ts';
@@ -23,7 +23,7 @@ import type { VhostDefaults } from '../defaults/vhost-defaults.ts';
 import type { ClusterSurvey } from '../objects/cluster-survey.ts';
 import type { Preview } from '../previews/preview.ts';
 import { checkVhostMax } from '../vhosts/vhost-max.ts';
-import { missingDeadLetters } from '../vhosts/work-warnings.ts';
+import { deadLetterWarnings } from '../vhosts/work-warnings.ts';
 import { contentHash, isStoredHash, putHash } from './content-hash.ts';
 import type { Json } from './document.ts';
 import { checkHeap, withinHeap } from './heap-guard.ts';
@@ -69,7 +69,7 @@ export interface ImportOptions {
 export interface ImportPreview {
   readonly changes: readonly DefinitionChange[];
   readonly skipped: readonly string[];
-  /** One line for each parameter that is imported but cannot work. Absent if there is none. */
+  /** One line for each parameter that cannot work, and for each policy that loses dead letters. Absent if there is none. */
   readonly warnings?: readonly string[];
   /** Present if the policies of the file change existing queues or exchanges. */
   readonly policies?: Preview;
@@ -145,7 +145,7 @@ export class DefinitionOperations {
     leaderOf?: ImportOptions['leaderOf'],
   ): Promise<Omit<RestorePlan, 'items'>> {
     const { items, ...result } = await runInSlices(withinHeap(this.planOfBackup(lists)));
-    for (const batch of await runInSlices(batchesOf(items))) {
+    for (const batch of await runInSlices(splitBySize(items, charsInBatch, RESTORE_BATCH_CHARS_MAX))) {
       await this.apply(
         withRoomForQueues(batch, this.metadata.view, () => true),
         null,
@@ -190,7 +190,7 @@ export class DefinitionOperations {
     const { items, skipped } = (await runInSlices(withinHeap(this.plan(input, options)))) ?? { items: [], skipped: [] };
     const before = this.metadata.view;
     const { changes, after } = await runInSlices(previewChanges(before, items));
-    const warnings = await runInSlices(this.warningsOf(items));
+    const warnings = await runInSlices(this.warningsOf(items, after));
     const preview = { changes, skipped, ...(warnings.length > 0 && { warnings }) };
     const changed = changes.filter(({ kind }) => kind === 'policy' || kind === 'operator_policy');
     const vhosts = new Set(
@@ -207,12 +207,13 @@ export class DefinitionOperations {
     return policies.object_count === 0 ? preview : { ...preview, policies };
   }
 
-  private *warningsOf(items: readonly DefinitionItem[]): Steps<readonly string[]> {
+  /** @param after the definitions as they would be after the import */
+  private *warningsOf(items: readonly DefinitionItem[], after: MetadataView): Steps<readonly string[]> {
     const warnings: string[] = [];
     for (const { command } of items) {
       if (command.type === 'put-policy') {
-        const { name, vhost, definition } = command.policy;
-        for (const text of missingDeadLetters(definition))
+        const { name, vhost } = command.policy;
+        for (const text of deadLetterWarnings(command.policy, after))
           warnings.push(`policy '${name}' in vhost '${vhost}': ${text}`);
       }
       if (command.type !== 'put-parameter' || command.parameter.vhost === '') continue;
@@ -284,7 +285,7 @@ export class DefinitionOperations {
   ): Promise<void> {
     const commands = items.map(({ command }) => command);
     if (hash !== null) commands.push(putHash(hash));
-    const parts = await runInSlices(this.partsOf(commands, leaderOf));
+    const parts = await runInSlices(splitBySize(this.placed(commands, leaderOf), charsOf, PART_CHARS_MAX));
     if (parts.length === 1) {
       this.check(await this.propose({ type: 'batch', commands: parts[0]! }), items);
       return;
@@ -301,30 +302,13 @@ export class DefinitionOperations {
     this.check(await this.propose({ type: 'batch-commit', batchId, parts: parts.length }), items);
   }
 
-  private *partsOf(
-    commands: readonly Command[],
-    leaderOf: ImportOptions['leaderOf'],
-  ): Steps<readonly (readonly Command[])[]> {
-    const parts: Command[][] = [];
-    let chars = 0;
-    for (const unplaced of commands) {
-      const command = this.placed(unplaced, leaderOf);
-      const { length } = JSON.stringify(command);
-      if (parts.length === 0 || chars + length > PART_CHARS_MAX) {
-        parts.push([]);
-        chars = 0;
-      }
-      parts.at(-1)!.push(command);
-      chars += length;
-      yield;
+  /** Places each queue by the current policies. The cluster adjusts its replicas to imported policies afterwards. */
+  private *placed(commands: readonly Command[], leaderOf: ImportOptions['leaderOf']): Iterable<Command> {
+    for (const command of commands) {
+      if (command.type !== 'declare-queue' || this.placement === null) yield command;
+      else
+        yield { ...command, placement: this.placement.ofNew(command.queue, leaderOf?.(command.queue) ?? this.nodeId) };
     }
-    return parts;
-  }
-
-  /** Places a queue by the current policies. The cluster adjusts its replicas to imported policies afterwards. */
-  private placed(command: Command, leaderOf: ImportOptions['leaderOf']): Command {
-    if (command.type !== 'declare-queue' || this.placement === null) return command;
-    return { ...command, placement: this.placement.ofNew(command.queue, leaderOf?.(command.queue) ?? this.nodeId) };
   }
 
   private async propose(command: Command): Promise<CommandReply> {
@@ -349,20 +333,29 @@ function checkHeapFor(items: readonly DefinitionItem[]): void {
   checkHeap(items.reduce((sum, { command }) => sum + (HEAP_BY_COMMAND[command.type] ?? HEAP_PER_ITEM), 0));
 }
 
-/** An item that exceeds a part of a batch is a batch of its own, which needs no parts. */
-function* batchesOf(items: readonly DefinitionItem[]): Steps<readonly (readonly DefinitionItem[])[]> {
-  const batches: DefinitionItem[][] = [];
-  let chars = Infinity;
+function charsOf(command: Command): number {
+  return JSON.stringify(command).length;
+}
+
+/** An item that exceeds a part of a batch fills a batch of its own, which needs no parts. */
+function charsInBatch({ command }: DefinitionItem): number {
+  const chars = charsOf(command);
+  return chars > PART_TEXT_CHARS_MAX - PART_CHARS_MAX ? RESTORE_BATCH_CHARS_MAX : chars;
+}
+
+/** Splits the items into lists of at most `sizeMax`, and keeps their order. A larger item gets a list of its own. */
+function* splitBySize<Item>(items: Iterable<Item>, sizeOf: (item: Item) => number, sizeMax: number): Steps<Item[][]> {
+  const lists: Item[][] = [];
+  let listSize = Infinity;
   for (const item of items) {
-    const { length } = JSON.stringify(item.command);
-    const weight = length > PART_TEXT_CHARS_MAX - PART_CHARS_MAX ? RESTORE_BATCH_CHARS_MAX : length;
-    if (chars + weight > RESTORE_BATCH_CHARS_MAX) {
-      batches.push([]);
-      chars = 0;
+    const size = sizeOf(item);
+    if (listSize + size > sizeMax) {
+      lists.push([]);
+      listSize = 0;
     }
-    batches.at(-1)!.push(item);
-    chars += weight;
+    lists.at(-1)!.push(item);
+    listSize += size;
     yield;
   }
-  return batches;
+  return lists;
 }
