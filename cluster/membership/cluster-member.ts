@@ -278,7 +278,7 @@ export class ClusterMember {
 
   /** Call it when a peer has proved that it is a member of a cluster, although its broker is stopped. */
   onStoppedMember(peer: Pick<PeerIdentity, 'nodeId' | 'name'>): void {
-    this.discovery.noteWitness(peer);
+    this.discovery.noteInformant(peer);
   }
 
   /** Replaces the configured peers while this node searches for a cluster. */

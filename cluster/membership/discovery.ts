@@ -23,7 +23,7 @@ import {
   decideFounding,
   type FoundingPromise,
   type FoundingView,
-  isWitness,
+  knowsOfCluster,
   type PeerAnswer,
 } from './founding-decision.ts';
 
@@ -80,7 +80,7 @@ export class Discovery implements PeerListener, FrameHandler {
   private ticks = 0;
   private patienceMs = PATIENCE_MS;
   private obstacle: string | null = null;
-  private witness: FoundingView['witness'] = null;
+  private informant: FoundingView['informant'] = null;
 
   /**
    * @param names names of the configured peers, with or without this node
@@ -115,8 +115,8 @@ export class Discovery implements PeerListener, FrameHandler {
   }
 
   /** Records that `peer` has shown that a cluster exists. May be called before `begin`. */
-  noteWitness(peer: Pick<PeerIdentity, 'nodeId' | 'name'>): void {
-    this.witness ??= peer;
+  noteInformant(peer: Pick<PeerIdentity, 'nodeId' | 'name'>): void {
+    this.informant ??= peer;
   }
 
   /** Starts the search of a node with an empty disk. */
@@ -147,7 +147,7 @@ export class Discovery implements PeerListener, FrameHandler {
 
   onLinkUp(peer: PeerIdentity, _link: number): void {
     this.linked.add(peer.nodeId);
-    if (peer.clusterId !== null) this.noteWitness(peer);
+    if (peer.clusterId !== null) this.noteInformant(peer);
     if (this.isSearching) this.sendState(peer.nodeId, true);
   }
 
@@ -158,7 +158,7 @@ export class Discovery implements PeerListener, FrameHandler {
 
   onFrame(nodeId: string, _link: number, frame: Uint8Array): void {
     const { isQuestion, ...answer } = { nodeId, ...DiscoveryFrame.decode(frame) };
-    if (isWitness(answer)) this.noteWitness(answer);
+    if (knowsOfCluster(answer)) this.noteInformant(answer);
     if (this.isSearching) {
       this.answers.set(nodeId, answer);
       this.decide();
@@ -196,7 +196,7 @@ export class Discovery implements PeerListener, FrameHandler {
   private decide(): void {
     if (!this.isSearching || this.isSaving) return;
     const { nodeId, name, kind } = this.node;
-    const { names, namesMin, witness, obstacle, promise, candidacy } = this;
+    const { names, namesMin, informant, obstacle, promise, candidacy } = this;
     const answers = [...this.answers.values()];
     const waitedMs = this.events.isAwaitingAnswers() ? 0 : this.clock.monotonicMs() - this.startedAtMs;
     const view = {
@@ -206,7 +206,7 @@ export class Discovery implements PeerListener, FrameHandler {
       names,
       namesMin,
       answers,
-      witness,
+      informant,
       obstacle,
       promise,
       candidacy,

@@ -53,7 +53,7 @@ export interface FoundingView {
   readonly namesMin: number;
   readonly answers: readonly PeerAnswer[];
   /** The first peer that has shown that a cluster exists, even if it has no link any more. Null: none. */
-  readonly witness: Pick<PeerAnswer, 'nodeId' | 'name'> | null;
+  readonly informant: Pick<PeerAnswer, 'nodeId' | 'name'> | null;
   /** Why `names` is not reliable yet, or null. */
   readonly obstacle: string | null;
   readonly promise: FoundingPromise | null;
@@ -75,14 +75,14 @@ export type FoundingDecision =
   | { readonly type: 'wait'; readonly text: string };
 
 /** Returns whether the peer belongs to a cluster, or has heard of one. */
-export function isWitness({ clusterId, grantedTo, grantedCandidacy }: PeerAnswer): boolean {
+export function knowsOfCluster({ clusterId, grantedTo, grantedCandidacy }: PeerAnswer): boolean {
   return clusterId !== '' || (grantedTo !== '' && grantedCandidacy === FOUNDED);
 }
 
 export function decideFounding(view: FoundingView): FoundingDecision {
-  const { witness, promise } = view;
-  if (witness !== null && promise?.candidacy !== FOUNDED) {
-    return { type: 'promise', promise: { nodeId: witness.nodeId, name: witness.name, candidacy: FOUNDED } };
+  const { informant, promise } = view;
+  if (informant !== null && promise?.candidacy !== FOUNDED) {
+    return { type: 'promise', promise: { nodeId: informant.nodeId, name: informant.name, candidacy: FOUNDED } };
   }
   const clusterIds = [...new Set(view.answers.map(({ clusterId }) => clusterId).filter((id) => id !== ''))];
   if (clusterIds.length > 1) return wait(`peers belong to different clusters (${clusterIds.sort().join(', ')})`);

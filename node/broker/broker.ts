@@ -511,11 +511,11 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
 
 /** Lets the clients of this node keep their unsettled messages. Other nodes report theirs to the new leader. */
 function passHolders(local: LocalQueue, client: QueueClient, remote: RemotePeers): void {
-  const served = new Set(remote.forgetHolders(local.id));
-  for (const id of served) local.scheduler.remove(id); // without a cancel: their nodes subscribe again by themselves
+  const remoteHolders = new Set(remote.forgetHolders(local.id));
+  for (const id of remoteHolders) local.scheduler.remove(id); // without a cancel: their nodes subscribe again by themselves
   local.successor = client;
   for (const { id, items } of local.unsettled.all()) {
-    if (served.has(id)) continue;
+    if (remoteHolders.has(id)) continue;
     for (const item of items.values()) client.holders.open(id).hold(item.epoch, item.position, item.deliveryCount);
   }
 }

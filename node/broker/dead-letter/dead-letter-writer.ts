@@ -69,7 +69,7 @@ export class DeadLetterWriter implements DeadLetterFlow, PublisherSink, Deadline
     this.context = context;
     this.node = node;
     this.onLost = onLost;
-    this.writer = new QueueWriter(context, this, 'patient');
+    this.writer = new QueueWriter(context, this, 'retrying');
   }
 
   get isOpen(): boolean {

@@ -1,6 +1,6 @@
 /**
  * Connects the queues to the links between nodes. Each other node has two roles. RemotePeer represents it as the leader
- * of queues that local clients use. ServedPeer represents its clients, which use queues that this node leads.
+ * of queues that local clients use. LeaderSidePeer represents its clients, which use queues that this node leads.
  *
  * Each link has its own readers, so that data of an old link is never mixed with a new one. This object exists before
  * the broker. Until `bind`, requests are answered `moved`, and the other nodes repeat them.
@@ -26,7 +26,7 @@ import type { DistantReplies } from '../front-end/reply-to.ts';
 import type { QueueClient } from '../proxy/queue-client.ts';
 import type { RemoteAsker, RemoteLeader } from '../proxy/remote-leader.ts';
 import type { CancelReason, HolderId, PublishOutcome, QueueReply } from '../queue/queue.ts';
-import { ServedPeer, type ServedPeerContext } from '../serving/served-peer.ts';
+import { LeaderSidePeer, type LeaderSidePeerContext } from '../serving/leader-side-peer.ts';
 import { RepliesOut } from './replies-out.ts';
 
 /** Delay before a node that was not ready is asked again whether it leads a queue. */
@@ -35,7 +35,7 @@ const ASK_AGAIN_MS = 50;
 const NOTE_EVERY_MS = 1000;
 
 /** The services of the broker. */
-export interface RemotePeersContext extends ServedPeerContext {
+export interface RemotePeersContext extends LeaderSidePeerContext {
   readonly nodeId: string;
   readonly incarnation: number;
   readonly alarms: AlarmBoard;
@@ -251,7 +251,7 @@ export class RemotePeers implements PeerListener {
   private context: RemotePeersContext | null = null;
   private readonly boundContext = (): RemotePeersContext | null => this.context;
   private readonly leaders = new Map<string, RemotePeer>();
-  private readonly served = new Map<string, ServedPeer>();
+  private readonly leaderSides = new Map<string, LeaderSidePeer>();
   private readonly links = new Map<number, Link>();
   /** Nodes that were removed from the cluster but still have a link. */
   private readonly removed = new Set<string>();
@@ -278,10 +278,10 @@ export class RemotePeers implements PeerListener {
     const { nodeId, incarnation } = context;
     for (const known of this.leaders.values()) known.askAgain(null); // retries could not be scheduled before `bind`
     const leader = this.peer(nodeId);
-    const served = new ServedPeer(this.boundContext, nodeId, incarnation);
-    this.served.set(nodeId, served);
-    const carrier = new Loopback(this.turn, served, leader);
-    served.attach(carrier);
+    const leaderSide = new LeaderSidePeer(this.boundContext, nodeId, incarnation);
+    this.leaderSides.set(nodeId, leaderSide);
+    const carrier = new Loopback(this.turn, leaderSide, leader);
+    leaderSide.attach(carrier);
     leader.attach(carrier);
   }
 
@@ -298,26 +298,26 @@ export class RemotePeers implements PeerListener {
   onLinkUp(peer: PeerIdentity, number: number): void {
     const { network, turn } = this;
     const leader = this.peer(peer.nodeId);
-    const served = this.servedPeer(peer);
+    const leaderSide = this.leaderSideOf(peer);
     const onOpen = (): void => {
       leader.onOpen();
-      served.updateFlow();
+      leaderSide.updateFlow();
     };
     const carrier = new LinkCarrier(network, turn, peer.nodeId, number, onOpen, this.features);
-    const [onRefusedRequest, onRefusedAnswer] = [this.refuser(served, 'request'), this.refuser(leader, 'answer')];
+    const [onRefusedRequest, onRefusedAnswer] = [this.refuser(leaderSide, 'request'), this.refuser(leader, 'answer')];
     const readers = {
-      [FrameKind.queueRequest]: new QueueRequestReader(served, onRefusedRequest),
+      [FrameKind.queueRequest]: new QueueRequestReader(leaderSide, onRefusedRequest),
       [FrameKind.queueAnswer]: new QueueAnswerReader(leader, onRefusedAnswer),
-      [FrameKind.largeQueueRequest]: new QueueRequestReader(served, onRefusedRequest),
+      [FrameKind.largeQueueRequest]: new QueueRequestReader(leaderSide, onRefusedRequest),
       [FrameKind.largeQueueAnswer]: new QueueAnswerReader(leader, onRefusedAnswer),
     };
     this.links.set(number, { carrier, readers });
-    served.attach(carrier);
+    leaderSide.attach(carrier);
     leader.attach(carrier);
   }
 
   /** Returns the handler for malformed calls. It logs the call, and fails its publish, consumer or question. */
-  private refuser(side: ServedPeer | RemotePeer, what: string): OnRefused {
+  private refuser(side: LeaderSidePeer | RemotePeer, what: string): OnRefused {
     let quietUntilMs = Number.NEGATIVE_INFINITY;
     return (call, reason) => {
       const { context } = this;
@@ -338,7 +338,7 @@ export class RemotePeers implements PeerListener {
     this.links.delete(number);
     link.carrier.end();
     this.leaders.get(nodeId)?.detach();
-    this.served.get(nodeId)?.detach();
+    this.leaderSides.get(nodeId)?.detach();
     const isRemoved = this.removed.delete(nodeId);
     if (isRemoved || this.context?.isDown(nodeId) === true) this.onNodeDown(nodeId, isRemoved);
   }
@@ -348,19 +348,19 @@ export class RemotePeers implements PeerListener {
    * @param isRemoved the node has left the cluster
    */
   onNodeDown(nodeId: string, isRemoved: boolean): void {
-    const served = this.served.get(nodeId);
-    if (served !== undefined && served.carrier !== null) {
+    const leaderSide = this.leaderSides.get(nodeId);
+    if (leaderSide !== undefined && leaderSide.carrier !== null) {
       if (isRemoved) this.removed.add(nodeId);
       return; // this node always has a carrier with itself
     }
     const isOnlySilent = this.context?.isOnlySilent(nodeId) === true;
     this.context?.leaderships.onNodeDown(nodeId, isOnlySilent);
     if (isOnlySilent) {
-      served?.onSilent();
+      leaderSide?.onSilent();
       return;
     }
-    served?.end();
-    if (isRemoved) this.served.delete(nodeId);
+    leaderSide?.end();
+    if (isRemoved) this.leaderSides.delete(nodeId);
     this.leaders.get(nodeId)?.replies.clear();
     this.endWaits();
   }
@@ -380,16 +380,16 @@ export class RemotePeers implements PeerListener {
 
   /** Forgets the holders and publishers of a queue that was deleted or has another leader. */
   forgetQueue(queueId: number): void {
-    for (const served of this.served.values()) served.forgetQueue(queueId);
+    for (const leaderSide of this.leaderSides.values()) leaderSide.forgetQueue(queueId);
   }
 
   /** Forgets only the holders, and returns their local ids. */
   forgetHolders(queueId: number): HolderId[] {
-    return [...this.served.values()].flatMap((served) => served.forgetHolders(queueId));
+    return [...this.leaderSides.values()].flatMap((leaderSide) => leaderSide.forgetHolders(queueId));
   }
 
   private trafficText(nodeId: string): string {
-    const queue = this.context?.findQueue(this.served.get(nodeId)?.lastQueueId ?? NO_QUEUE) ?? null;
+    const queue = this.context?.findQueue(this.leaderSides.get(nodeId)?.lastQueueId ?? NO_QUEUE) ?? null;
     const last = queue === null ? '' : `, whose last request was for ${queueText(queue.definition)}`;
     return `the traffic of node '${this.peer(nodeId).name}'${last}`;
   }
@@ -412,18 +412,18 @@ export class RemotePeers implements PeerListener {
     return peer;
   }
 
-  private servedPeer({ nodeId, incarnation, protocolVersion }: PeerIdentity): ServedPeer {
-    const known = this.served.get(nodeId);
+  private leaderSideOf({ nodeId, incarnation, protocolVersion }: PeerIdentity): LeaderSidePeer {
+    const known = this.leaderSides.get(nodeId);
     if (known !== undefined && known.incarnation === incarnation) return known;
     known?.end();
-    const served = new ServedPeer(
+    const leaderSide = new LeaderSidePeer(
       this.boundContext,
       nodeId,
       incarnation,
       protocolVersion >= levelOf('kept_deliveries'),
     );
-    this.served.set(nodeId, served);
-    return served;
+    this.leaderSides.set(nodeId, leaderSide);
+    return leaderSide;
   }
 }
 

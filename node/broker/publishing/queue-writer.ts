@@ -7,8 +7,8 @@
  * publishes are pending, the publisher is paused.
  *
  * If a queue has no leader, publishes of clients are rejected, unless the sink has `waitsForLeaders`. A queue writer
- * with the role `patient`, as for dead letters, retries a limited number of such publishes instead. Only that writer waits for
- * the queues of QoS 0 subscriptions (best-effort.ts).
+ * with the role `retrying`, as for dead letters, retries a limited number of such publishes instead. Only that writer
+ * waits for the queues of QoS 0 subscriptions (best-effort.ts).
  *
  * Messages for a queue that the alarm of another node blocks are held (blocked-targets.ts), if the sink has
  * `onBlocked`. The other queues of such a message get it at once.
@@ -92,7 +92,7 @@ export class QueueWriter
   isSentAway = false;
   private readonly context: QueueWriterContext;
   private readonly sink: PublisherSink;
-  private readonly role: 'client' | 'patient' | 'broker';
+  private readonly role: 'client' | 'retrying' | 'broker';
   private readonly tracker = new ConfirmTracker();
   private readonly targets = new LazyMap<number, PublishTarget>();
   private readonly movedTargets = new LazySet<PublishTarget>();
@@ -313,7 +313,7 @@ export class QueueWriter
   }
 
   private isBestEffort({ destination }: PublishTarget): boolean {
-    return destination.isBestEffort && this.role !== 'patient' && this.context.bestEffort !== null;
+    return destination.isBestEffort && this.role !== 'retrying' && this.context.bestEffort !== null;
   }
 
   private answered(token: number, outcome: PublishOutcome): void {
@@ -416,7 +416,7 @@ export class QueueWriter
     const count = this.tracker.count - (this.blocked?.heldCount ?? 0);
     const bytes = this.tracker.bytes - (this.blocked?.heldBytes ?? 0);
     const isRoomLeft = count <= AWAY_COUNT_MAX && bytes <= AWAY_BYTES_MAX && this.sink.hasRoomToWait !== false;
-    return this.role === 'patient' && isRoomLeft ? PublishOutcome.moved : PublishOutcome.rejected;
+    return this.role === 'retrying' && isRoomLeft ? PublishOutcome.moved : PublishOutcome.rejected;
   }
 
   // Cold: a message has very many queues.
@@ -543,7 +543,7 @@ export class QueueWriter
       count > PENDING_COUNT_MAX * share ||
       bytes > PENDING_BYTES_MAX * share ||
       (this.waiting !== null && this.waiting.bytes > WAITING_BYTES_MAX * share) ||
-      (fanOutBytes > FAN_OUT_BYTES_MAX * share && this.role !== 'patient' && this.stalledTargets === 0);
+      (fanOutBytes > FAN_OUT_BYTES_MAX * share && this.role !== 'retrying' && this.stalledTargets === 0);
     if (isOver === this.isOverLimit) return;
     this.isOverLimit = isOver;
     this.tellFlow();

@@ -54,7 +54,7 @@ export class Republishing implements PublisherSink {
     this.source = source;
     this.positions = source.disputedMessages.copy();
     this.next = this.positions.isEmpty ? 0 : this.positions.first(0);
-    this.writer = new QueueWriter(context, this, 'patient');
+    this.writer = new QueueWriter(context, this, 'retrying');
     this.done = done;
     this.fail = fail;
   }

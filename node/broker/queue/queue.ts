@@ -3,7 +3,7 @@
  *
  * Implementations:
  *   LocalQueue      contains the messages of a classic or quorum queue, on the leader's node
- *   QueueClient     sends each call to the leader; there, ServedPeer makes the same call on the LocalQueue
+ *   QueueClient     sends each call to the leader; there, LeaderSidePeer makes the same call on the LocalQueue
  *   StreamClient    a stream, on every node. It reaches its StreamLeader directly or through a QueueClient
  *   UnusableQueue   refuses calls, because this release does not support the queue's type
  *

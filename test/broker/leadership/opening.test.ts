@@ -11,8 +11,8 @@ import type { Carrier } from '../../../node/broker/calls/carrier.ts';
 import { Leadership } from '../../../node/broker/leadership/leadership.ts';
 import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
 import { NO_WORK_SETTINGS } from '../../../node/broker/queue/settings/work-settings.ts';
-import type { ServedHolder } from '../../../node/broker/serving/served-holder.ts';
-import { ServedPeer, type ServedPeerContext } from '../../../node/broker/serving/served-peer.ts';
+import type { LeaderSideHolder } from '../../../node/broker/serving/leader-side-holder.ts';
+import { LeaderSidePeer, type LeaderSidePeerContext } from '../../../node/broker/serving/leader-side-peer.ts';
 import type { PositionSet } from '../../../proto/base/position-set.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { type HeldMessage, QueueQuestion } from '../../../proto/peer/queue-frames.ts';
@@ -25,7 +25,7 @@ const carrier = (): Carrier => onePath({ answers: { onReply: () => {} } });
 class Opening {
   readonly calls: string[] = [];
   readonly led: Leadership;
-  readonly peer: ServedPeer;
+  readonly peer: LeaderSidePeer;
   onOpen: () => void = () => {};
   /** The pending lookup in the log. */
   private lookUp: { readonly positions: PositionSet; readonly done: (items: readonly QueuedMessage[]) => void } | null =
@@ -73,14 +73,14 @@ class Opening {
       nextHolderId: () => ++holders,
       monotonicMs: () => 0,
       deadlines,
-    } as unknown as ServedPeerContext;
-    this.peer = new ServedPeer(() => context, 'b', 1);
+    } as unknown as LeaderSidePeerContext;
+    this.peer = new LeaderSidePeer(() => context, 'b', 1);
     this.peer.attach(carrier());
     this.led.clientNodes.add(this.peer);
   }
 
-  get holder70(): ServedHolder {
-    return (this.peer as unknown as { holders: Map<number, ServedHolder> }).holders.get(70)!;
+  get holder70(): LeaderSideHolder {
+    return (this.peer as unknown as { holders: Map<number, LeaderSideHolder> }).holders.get(70)!;
   }
 
   /** Records a delivery to holder 70. */

@@ -11,7 +11,7 @@ import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
 import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { NO_WORK_SETTINGS } from '../../../node/broker/queue/settings/work-settings.ts';
-import { type ServedClients, ServedHolder } from '../../../node/broker/serving/served-holder.ts';
+import { type LeaderSideClients, LeaderSideHolder } from '../../../node/broker/serving/leader-side-holder.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 
 test('F2: the next leader accepts a claim only if both epoch and position match its log', () => {
@@ -48,7 +48,7 @@ test('F2: the next leader accepts a claim only if both epoch and position match 
 test('F2: an ack of the lost message settles nothing', () => {
   const settled: unknown[] = [];
   const queue = { settle: (...what: unknown[]) => settled.push(what) } as unknown as LiveQueue;
-  const holder = new ServedHolder({ carrier: null } as unknown as ServedClients, 1, 9, queue);
+  const holder = new LeaderSideHolder({ carrier: null } as unknown as LeaderSideClients, 1, 9, queue);
   holder.held.set(0, 2);
   holder.settle(1, 0, SettleOutcome.accept, 1);
   assert.deepEqual(settled, []);

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { PACED_BYTES_MAX } from '../../../cluster/link-pace.ts';
 import { PEER_QUEUE_HIGH_BYTES, PEER_QUEUE_LOW_BYTES } from '../../../cluster/peer-network.ts';
 import { LinkCarrier } from '../../../node/broker/calls/link-carrier.ts';
-import { placed } from '../../../node/broker/serving/served-holder.ts';
+import { placed } from '../../../node/broker/serving/leader-side-holder.ts';
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import { HeldFrames } from '../../support/held-frames.ts';
 import { message } from '../support/messages.ts';

@@ -25,7 +25,7 @@ function view(name: string, answers: readonly PeerAnswer[], changes: Partial<Fou
   return {
     ...own,
     answers,
-    witness: null,
+    informant: null,
     obstacle: null,
     promise: null,
     candidacy: 0,
@@ -50,7 +50,7 @@ const CASES: readonly (readonly [what: string, view: FoundingView, decision: Fou
   ],
   [
     'a peer has shown that a cluster exists, although this node has let another one found it',
-    view('b@h', [a], { witness: c, promise: promiseTo('a@h', 7), obstacle: 'no list' }),
+    view('b@h', [a], { informant: c, promise: promiseTo('a@h', 7), obstacle: 'no list' }),
     { type: 'promise', promise: promiseTo('c@h', FOUNDED) },
   ],
   [
@@ -63,7 +63,7 @@ const CASES: readonly (readonly [what: string, view: FoundingView, decision: Fou
   ],
   [
     'this node has once heard of a cluster, and a peer has one',
-    view('a@h', [answer('b@h', { clusterId: 'x' })], { witness: b, promise: promiseTo('c@h', FOUNDED) }),
+    view('a@h', [answer('b@h', { clusterId: 'x' })], { informant: b, promise: promiseTo('c@h', FOUNDED) }),
     { type: 'join', clusterId: 'x' },
   ],
   ['the list of peers is not reliable', view('a@h', [b, c], { obstacle: 'no list' }), wait('no list')],

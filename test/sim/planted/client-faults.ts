@@ -4,8 +4,8 @@
 import type { PlantedFault } from './fault.ts';
 
 const QUEUE = 'node/broker/proxy/queue-client.js';
-const SERVED = 'node/broker/serving/served-peer.js';
-const SERVED_PUBLISHER = 'node/broker/serving/served-publisher.js';
+const LEADER_SIDE = 'node/broker/serving/leader-side-peer.js';
+const LEADER_SIDE_PUBLISHER = 'node/broker/serving/leader-side-publisher.js';
 
 export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
@@ -59,10 +59,10 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a publish that is in the log is not appended again (rule 20)',
-    file: SERVED_PUBLISHER,
+    file: LEADER_SIDE_PUBLISHER,
     from: 'if (isRepeated && leadership.hasTaken(publisherId, sequence))',
     to: 'if (false)',
-    by: { test: 'broker/peers/served-repeats.test.js' },
+    by: { test: 'broker/peers/leader-side-repeats.test.js' },
   },
   {
     name: 'nothing is confirmed before the log has passed it (rule 8)',
@@ -73,7 +73,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'messages that a former leader may have delivered are marked (rules 8 and 22)',
-    file: SERVED_PUBLISHER,
+    file: LEADER_SIDE_PUBLISHER,
     from: 'message.isRepeated = true;',
     to: ';',
     by: { lives: 'brokers' },
@@ -94,7 +94,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'deliveries that a broken link has lost return to the queue (rule 35)',
-    file: 'node/broker/serving/served-holders.js',
+    file: 'node/broker/serving/leader-side-holders.js',
     from: 'holder.keepOnly(held, isComplete);',
     to: ';',
     by: { test: 'broker/peers/queue-client.test.js' },
@@ -108,17 +108,17 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'an ack of a lost message does not settle a new one at its position (rule 3)',
-    file: 'node/broker/serving/served-holder.js',
+    file: 'node/broker/serving/leader-side-holder.js',
     from: 'if (held.get(position) !== epoch)',
     to: 'if (!held.has(position))',
     by: { test: 'broker/peers/given-again.test.js' },
   },
   {
     name: 'a repeated publish is confirmed when the first one is committed (rule 20)',
-    file: SERVED_PUBLISHER,
+    file: LEADER_SIDE_PUBLISHER,
     from: 'if (!this.pending.has(sequence))',
     to: 'if (true)',
-    by: { test: 'broker/peers/served-repeats.test.js' },
+    by: { test: 'broker/peers/leader-side-repeats.test.js' },
   },
   {
     name: 'the deliveries that clients report include unanswered settles (rule 33)',
@@ -129,7 +129,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a settle is answered when it is committed (rule 33)',
-    file: SERVED,
+    file: LEADER_SIDE,
     from: 'this.settleAnswers(leadership.queue).add(number + count - 1, Boolean(change?.annotations));',
     to: 'this.carrier?.answers.onSettled(queueId, number + count - 1);',
     by: { lives: 'brokers' },
@@ -143,21 +143,21 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'publishes for a former epoch of the same leader are refused (rule 34)',
-    file: SERVED,
+    file: LEADER_SIDE,
     from: "leadership.clientNodes.has(this) ? leadership.queue : 'moved'",
     to: 'leadership.queue',
     by: { lives: 'moves' },
   },
   {
     name: 'settles for a former epoch of the same leader get no answer (rule 34)',
-    file: SERVED,
+    file: LEADER_SIDE,
     from: 'leadership?.clientNodes.has(this) === true ? leadership : null',
     to: 'leadership ?? null',
-    by: { test: 'broker/peers/served-repeats.test.js' },
+    by: { test: 'broker/peers/leader-side-repeats.test.js' },
   },
   {
     name: 'nothing is delivered on a new link before clients have reported their deliveries (rule 35)',
-    file: SERVED,
+    file: LEADER_SIDE,
     from: 'holder.isAttached = false;\n            holder.updateFlow();',
     to: '',
     by: { test: 'broker/peers/queue-client.test.js' },
@@ -178,7 +178,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a cancelled consumer gets nothing on the next link',
-    file: SERVED,
+    file: LEADER_SIDE,
     from: 'holder.endSubscription();',
     to: ';',
     by: { test: 'broker/peers/cancel-and-links.test.js' },
@@ -213,7 +213,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'the leader counts deliveries from the last subscription (rule 47)',
-    file: 'node/broker/serving/served-holder.js',
+    file: 'node/broker/serving/leader-side-holder.js',
     from: 'this.creditBase = this.deliveredCount;',
     to: '',
     by: { lives: 'credits' },
@@ -276,7 +276,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a delivery without acknowledgement is kept until the other node has it (rule 58)',
-    file: SERVED,
+    file: LEADER_SIDE,
     from: 'return this.isKeeping;',
     to: 'return false;',
     by: { lives: 'brokers' },

@@ -4,7 +4,7 @@
  *
  * The object outlives a link, but not the other node's process. Without a link, deliveries pause and holders keep
  * their messages for a grace period. On the next link, the node reports which messages its clients have, and the other
- * messages are requeued. A repeated publish is accepted once (served-publisher.ts). While a replicated queue is
+ * messages are requeued. A repeated publish is accepted once (leader-side-publisher.ts). While a replicated queue is
  * opening (Leadership), all requests except publishes and subscriptions wait.
  *
  * Source: docs/internals/replication.md, the client's node; replication rules 20 to 22, 34, 35.
@@ -43,13 +43,13 @@ import {
   SettleOutcome,
 } from '../queue/queue.ts';
 import { isUpstream } from '../stream/questions.ts';
-import { placed } from './served-holder.ts';
-import { type HoldingNode, ServedHolders } from './served-holders.ts';
-import { type PublishingNode, ServedPublisher } from './served-publisher.ts';
-import { putQuestion, settleOutcomeOf, streamQuestionOf, subscribeRequestOf } from './served-requests.ts';
+import { placed } from './leader-side-holder.ts';
+import { type HoldingNode, LeaderSideHolders } from './leader-side-holders.ts';
+import { LeaderSidePublisher, type PublishingNode } from './leader-side-publisher.ts';
+import { putQuestion, settleOutcomeOf, streamQuestionOf, subscribeRequestOf } from './request-fields.ts';
 import { SettleAnswers } from './settle-answers.ts';
 
-export interface ServedPeerContext {
+export interface LeaderSidePeerContext {
   /** Returns the queue with this id as this node's own clients use it, or null if there is none. */
   findQueue(queueId: number): LiveQueue | null;
   /** The replicated queues that this node leads. */
@@ -64,7 +64,7 @@ export interface ServedPeerContext {
   hasFeature(name: FeatureName): boolean;
 }
 
-export class ServedPeer implements QueueRequestHandler, HoldingNode, PublishingNode, DeadlineItem {
+export class LeaderSidePeer implements QueueRequestHandler, HoldingNode, PublishingNode, DeadlineItem {
   deadlineIndex = -1;
   deadlineAtMs = Number.POSITIVE_INFINITY;
   readonly nodeId: string;
@@ -74,9 +74,9 @@ export class ServedPeer implements QueueRequestHandler, HoldingNode, PublishingN
   /** For the log of long steps. */
   lastQueueId = 0;
   /** Null until the broker serves. */
-  private readonly context: () => ServedPeerContext | null;
-  private readonly publishers = new Map<number, ServedPublisher>();
-  private readonly holders = new ServedHolders(this);
+  private readonly context: () => LeaderSidePeerContext | null;
+  private readonly publishers = new Map<number, LeaderSidePublisher>();
+  private readonly holders = new LeaderSideHolders(this);
   private readonly settles = new Map<number, SettleAnswers>();
   private isKeeping: boolean;
   private lastReply = 0;
@@ -85,7 +85,7 @@ export class ServedPeer implements QueueRequestHandler, HoldingNode, PublishingN
   private readonly currentCarrier = (): Carrier | null => this.carrier;
 
   /** @param isKeeping the node's release settles deliveries on arrival, even before the feature is enabled */
-  constructor(context: () => ServedPeerContext | null, nodeId: string, incarnation: number, isKeeping = false) {
+  constructor(context: () => LeaderSidePeerContext | null, nodeId: string, incarnation: number, isKeeping = false) {
     this.isKeeping = isKeeping;
     this.context = context;
     this.nodeId = nodeId;
@@ -213,8 +213,8 @@ export class ServedPeer implements QueueRequestHandler, HoldingNode, PublishingN
     if (publisher.admit(message, sequence, isRepeated, leadership)) publisher.publish(queue, message, sequence);
   }
 
-  private addPublisher(queue: LiveQueue, firstSequence: number, isRepeated: boolean): ServedPublisher {
-    const publisher = new ServedPublisher(this, queue, firstSequence - 1, !isRepeated);
+  private addPublisher(queue: LiveQueue, firstSequence: number, isRepeated: boolean): LeaderSidePublisher {
+    const publisher = new LeaderSidePublisher(this, queue, firstSequence - 1, !isRepeated);
     this.publishers.set(queue.id, publisher);
     if (isRepeated) this.leading(queue.id)?.onRepeating(this.nodeId, this.publisherId);
     return publisher;
@@ -474,9 +474,9 @@ export class ServedPeer implements QueueRequestHandler, HoldingNode, PublishingN
  */
 class LinkAsker implements QueueReplySink {
   isAway = false;
-  private readonly peer: ServedPeer;
+  private readonly peer: LeaderSidePeer;
 
-  constructor(peer: ServedPeer) {
+  constructor(peer: LeaderSidePeer) {
     this.peer = peer;
   }
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Leadership } from '../../../node/broker/leadership/leadership.ts';
 import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
-import { ServedPeer, type ServedPeerContext } from '../../../node/broker/serving/served-peer.ts';
+import { LeaderSidePeer, type LeaderSidePeerContext } from '../../../node/broker/serving/leader-side-peer.ts';
 import { QueueQuestion } from '../../../proto/peer/queue-frames.ts';
 import { onePath } from '../support/one-path.ts';
 
@@ -25,8 +25,8 @@ function setUp(queueIds: readonly number[]) {
     findQueue: (id: number) => queues.get(id) ?? null,
     nextHolderId: () => ++holder,
     deadlines: { set: () => {} },
-  } as unknown as ServedPeerContext;
-  const peer = new ServedPeer(() => context, 'b', 1);
+  } as unknown as LeaderSidePeerContext;
+  const peer = new LeaderSidePeer(() => context, 'b', 1);
   const carrier = onePath({});
   peer.attach(carrier);
   for (const id of queueIds) peer.onGet(0, id, 100 + id, false);

@@ -23,7 +23,7 @@ export interface PublishingNode {
   readonly carrier: Carrier | null;
 }
 
-export class ServedPublisher implements PublishSink {
+export class LeaderSidePublisher implements PublishSink {
   readonly queue: Queue;
   private lastSequence: number;
   /** Sequences that the queue has not answered yet. The values are not used. */

@@ -10,19 +10,19 @@ import type { HeldMessage } from '../../../proto/peer/queue-frames.ts';
 import type { Leadership } from '../leadership/leadership.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import { type HolderId, type ReleaseCause, SettleOutcome } from '../queue/queue.ts';
-import { type ServedClients, ServedHolder } from './served-holder.ts';
+import { type LeaderSideClients, LeaderSideHolder } from './leader-side-holder.ts';
 
 /** The node whose clients hold messages. */
-export interface HoldingNode extends ServedClients {
+export interface HoldingNode extends LeaderSideClients {
   /** Returns the replicated queue if this node leads it, and the other node knows its epoch. */
   leading(queueId: number): Leadership | null;
   nextHolderId(): HolderId;
 }
 
-export class ServedHolders {
+export class LeaderSideHolders {
   private readonly node: HoldingNode;
-  private readonly byRemoteId = new Map<number, ServedHolder>();
-  private readonly byQueue = new Map<number, Set<ServedHolder>>();
+  private readonly byRemoteId = new Map<number, LeaderSideHolder>();
+  private readonly byQueue = new Map<number, Set<LeaderSideHolder>>();
 
   constructor(node: HoldingNode) {
     this.node = node;
@@ -32,24 +32,24 @@ export class ServedHolders {
     return this.byRemoteId.size;
   }
 
-  get(remoteId: number): ServedHolder | undefined {
+  get(remoteId: number): LeaderSideHolder | undefined {
     return this.byRemoteId.get(remoteId);
   }
 
-  all(): IterableIterator<ServedHolder> {
+  all(): IterableIterator<LeaderSideHolder> {
     return this.byRemoteId.values();
   }
 
-  ofQueue(queueId: number): Iterable<ServedHolder> {
+  ofQueue(queueId: number): Iterable<LeaderSideHolder> {
     return this.byQueue.get(queueId) ?? [];
   }
 
   /** Returns the holder with this id, and creates it if necessary. A holder of another queue is released first. */
-  open(remoteId: number, queue: LiveQueue): ServedHolder {
+  open(remoteId: number, queue: LiveQueue): LeaderSideHolder {
     const known = this.byRemoteId.get(remoteId);
     if (known !== undefined && known.queue === queue) return known;
     if (known !== undefined) this.drop(known);
-    const holder = new ServedHolder(this.node, remoteId, this.node.nextHolderId(), queue);
+    const holder = new LeaderSideHolder(this.node, remoteId, this.node.nextHolderId(), queue);
     this.byRemoteId.set(remoteId, holder);
     const others = this.byQueue.get(queue.id);
     if (others === undefined) this.byQueue.set(queue.id, new Set([holder]));
@@ -58,7 +58,7 @@ export class ServedHolders {
   }
 
   /** Makes the holder's messages in the queue match those that its client has. */
-  compareHeld(holder: ServedHolder, named: readonly HeldMessage[], isComplete: boolean): void {
+  compareHeld(holder: LeaderSideHolder, named: readonly HeldMessage[], isComplete: boolean): void {
     const leadership = this.node.leading(holder.queue.id);
     const held = leadership?.withoutLost(named) ?? named;
     if (leadership === null || leadership.isOpen) holder.keepOnly(held, isComplete);
@@ -72,7 +72,7 @@ export class ServedHolders {
   }
 
   /** Lets the holders continue that the node has reported on its new link, and releases the others. */
-  resume(holders: Iterable<ServedHolder>): void {
+  resume(holders: Iterable<LeaderSideHolder>): void {
     for (const holder of [...holders]) {
       if (holder.isAttached) holder.updateFlow();
       else this.drop(holder);
@@ -80,7 +80,7 @@ export class ServedHolders {
   }
 
   /** Releases a holder. Its queue requeues the messages. */
-  drop(holder: ServedHolder, cause: ReleaseCause = 'spared'): void {
+  drop(holder: LeaderSideHolder, cause: ReleaseCause = 'spared'): void {
     const { queue, localId } = holder;
     this.remove(holder);
     queue.release(localId, cause);
@@ -100,7 +100,7 @@ export class ServedHolders {
     return holders.map(({ localId }) => localId);
   }
 
-  private remove(holder: ServedHolder): void {
+  private remove(holder: LeaderSideHolder): void {
     holder.window.release();
     this.byRemoteId.delete(holder.remoteId);
     const others = this.byQueue.get(holder.queue.id);

@@ -10,7 +10,7 @@ import {
   type QueueReplySink,
   SettleOutcome,
 } from '../../../node/broker/queue/queue.ts';
-import { ServedPeer, type ServedPeerContext } from '../../../node/broker/serving/served-peer.ts';
+import { LeaderSidePeer, type LeaderSidePeerContext } from '../../../node/broker/serving/leader-side-peer.ts';
 import { ANSWER_EVERY_MS, UNANSWERED_MAX } from '../../../node/broker/serving/settle-answers.ts';
 import { message } from '../support/messages.ts';
 import { onePath } from '../support/one-path.ts';
@@ -44,8 +44,8 @@ function setUp(takenUntil: number) {
     publisherIdOf: () => 5,
     deadlines,
     monotonicMs: () => 0,
-  } as unknown as ServedPeerContext;
-  const peer = new ServedPeer(() => context, 'b', 1);
+  } as unknown as LeaderSidePeerContext;
+  const peer = new LeaderSidePeer(() => context, 'b', 1);
   clientNodes.add(peer);
   const onPublished = (_queueId: number, outcome: number, sequence: number): void => {
     answers.push([sequence, outcome]);

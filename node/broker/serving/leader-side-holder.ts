@@ -20,7 +20,7 @@ import {
 import { DeliveryWindow, type SharedWindow } from './delivery-window.ts';
 
 /** The client's node. */
-export interface ServedClients extends SharedWindow {
+export interface LeaderSideClients extends SharedWindow {
   readonly carrier: Carrier | null;
   readonly readsCheckpoints: boolean;
   /** Whether deliveries without acknowledgement are kept until the node settles them (rule 58). */
@@ -33,7 +33,7 @@ export interface ServedClients extends SharedWindow {
 /** The request number for calls that need no answer. The other node never uses it, and so ignores the answer. */
 const NOBODY_ASKS = 0;
 
-export class ServedHolder implements ConsumerSink, QueueReplySink {
+export class LeaderSideHolder implements ConsumerSink, QueueReplySink {
   readonly remoteId: number;
   readonly localId: HolderId;
   readonly queue: LiveQueue;
@@ -49,14 +49,14 @@ export class ServedHolder implements ConsumerSink, QueueReplySink {
   /** Delivered and not settled: position -> epoch. */
   readonly held = new RunMap();
   readonly window: DeliveryWindow;
-  private readonly clients: ServedClients;
+  private readonly clients: LeaderSideClients;
   /** Whether the queue has been told that it may deliver. */
   private isQueueOpen = true;
   /** The deliveries of the queue's subscription, and how many of them preceded the last repetition. */
   private deliveredCount = 0;
   private creditBase = 0;
 
-  constructor(clients: ServedClients, remoteId: number, localId: HolderId, queue: LiveQueue) {
+  constructor(clients: LeaderSideClients, remoteId: number, localId: HolderId, queue: LiveQueue) {
     this.clients = clients;
     this.window = new DeliveryWindow(clients);
     this.remoteId = remoteId;
