@@ -81,7 +81,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'the clients of a restarted node are served',
     file: 'node/broker/peers/remote-peers.js',
-    from: 'if (served !== undefined && served.carrier !== null)',
+    from: 'if (leaderSide !== undefined && leaderSide.carrier !== null)',
     to: 'if (false)',
     by: { test: 'broker/peers/queue-client.test.js' },
   },
@@ -305,8 +305,8 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a leader keeps the consumers of a silent node (rule 59)',
     file: 'node/broker/peers/remote-peers.js',
-    from: 'served?.onSilent();',
-    to: 'served?.end();',
+    from: 'leaderSide?.onSilent();',
+    to: 'leaderSide?.end();',
     by: { test: 'broker/peers/silent-nodes.test.js' },
   },
   {
