@@ -146,8 +146,10 @@ test('a message that expires during a pause of its leader is not marked when tha
   const life = await Backlog.begin({ ...MIRRORED, isTransient: true, policy: { ...pair, ...expiry } }, 1);
   const { leader, nodes, world } = life;
   await life.declare(deadPlan(), nodes[2]!);
+  const formerLeader = world.definitionOf(MIRRORED.name)!.leader;
   leader.pause();
-  await world.live(2000);
+  await world.live(2400);
+  assert.notEqual(world.definitionOf(MIRRORED.name)!.leader, formerLeader);
   nodes[1]!.kill(); // it has taken over, but has made no dead letter yet
   await world.live(3000);
   leader.resume();
