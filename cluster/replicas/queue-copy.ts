@@ -31,7 +31,7 @@ const DEAD_LETTERS_MS_MAX = 2000;
 /** What a replica needs from its node. */
 export interface CopyHost extends LeaderNode {
   readonly incarnation: number;
-  readonly scheduler: Pick<SendScheduler, 'wake' | 'delay' | 'hold'>;
+  readonly scheduler: Pick<SendScheduler, 'wake' | 'delay' | 'piggyback'>;
   readonly listener: LeadershipListener;
   readonly disputes: Disputes;
   readonly damaged: DamagedCopies;
@@ -64,15 +64,13 @@ export class QueueCopy implements LeaderOutput {
   changedAt: number;
   leader: LeaderLog | null = null;
   follower: FollowerLog | null = null;
-  /** True while a call of `flush` is requested or running. */
-  isWoken = false;
-  /** Since when settles or the watermark wait for the next write. Infinity if they do not. */
-  heldSinceMs = Infinity;
-  /** See `BUSY_MS`. */
-  isBusy = false;
   private readonly host: CopyHost;
   /** Null while the broker does not serve this queue. */
   private commits: CommitListener | null = null;
+  /** `running` also covers the wake-ups that the flush itself causes. */
+  private flushState: 'idle' | 'requested' | 'running' = 'idle';
+  private piggybackBeganMs = Infinity;
+  private hasFrequentBatches = false;
   /** True during a hand-over. The log continues without the broker until another node leads. */
   isHandingOver = false;
   private endsAtMs = 0;
@@ -99,11 +97,31 @@ export class QueueCopy implements LeaderOutput {
     return this.commits !== null;
   }
 
+  /** True while a call of `flush` is requested or running. */
+  get isWoken(): boolean {
+    return this.flushState !== 'idle';
+  }
+
+  /** Since when settles or the watermark wait for the next write. Infinity if they do not. */
+  get piggybackSinceMs(): number {
+    return this.piggybackBeganMs;
+  }
+
+  /** See `BUSY_MS`. */
+  get isBusy(): boolean {
+    return this.hasFrequentBatches;
+  }
+
   /** True if this replica needs no periodic calls of `advance`. */
   get isIdle(): boolean {
     const { leader, commits } = this;
     if (leader === null) return true;
-    return leader.isIdle && !this.isBeingSurveyed && commits?.isKeeping !== true && commits?.permit?.isIdle !== false;
+    return (
+      leader.isIdle &&
+      !this.isBeingSurveyed &&
+      commits?.hasDeferredTransient !== true &&
+      commits?.deliveryBound?.isIdle !== false
+    );
   }
 
   /**
@@ -121,7 +139,7 @@ export class QueueCopy implements LeaderOutput {
     const isLeader = queue.leader === this.host.nodeId;
     const { replicas, inSync, marked } = queue.replication;
     this.replica.areAllInSync = inSync.length === replicas.length && marked.length === 0;
-    this.commits?.writeKept?.();
+    this.commits?.appendDeferredTransient?.();
     if (isLeader && this.leader?.epoch === queue.epoch) this.leader.onRole(this.host.roleOf(this));
     else if (isLeader) this.lead();
     else if (this.follower?.epoch !== queue.epoch) this.follow();
@@ -195,17 +213,24 @@ export class QueueCopy implements LeaderOutput {
    * @returns true if operations were sent
    */
   flush(nowMs: number, advanceAfterMs: number): boolean {
+    this.flushState = 'running';
+    const hasSent = this.sendIfDue(nowMs, advanceAfterMs);
+    this.flushState = 'idle';
+    return hasSent;
+  }
+
+  private sendIfDue(nowMs: number, advanceAfterMs: number): boolean {
     const { leader, sent, host } = this;
     this.follower?.compare();
     if (leader === null) return false;
     if (nowMs - this.advancedAtMs >= advanceAfterMs) this.advance(nowMs);
     this.tellWhenCommitted(leader);
     let when = whenToSend(leader, sent, this.queue.type, this.commits);
-    if (when !== 'with-next-write' && this.commits?.hasHeldSettles === true) {
-      this.commits.releaseSettles?.();
+    if (when !== 'with-next-write' && this.commits?.hasSettlesToSend === true) {
+      this.commits.appendUnsent?.();
       when = whenToSend(leader, sent, this.queue.type, this.commits);
     }
-    if (when === 'with-next-write') host.scheduler.hold(this, nowMs);
+    if (when === 'with-next-write') host.scheduler.piggyback(this, nowMs);
     if (when === 'soon') host.scheduler.delay(this);
     if (when !== 'now') return false;
     this.send(leader, nowMs);
@@ -216,17 +241,28 @@ export class QueueCopy implements LeaderOutput {
   private send(leader: LeaderLog, nowMs: number): void {
     if (!leader.flush()) return;
     if (leader.lastPublish > this.sent) {
-      this.isBusy = nowMs - this.publishedAtMs <= BUSY_MS;
+      this.hasFrequentBatches = nowMs - this.publishedAtMs <= BUSY_MS;
       this.publishedAtMs = nowMs;
     }
-    leader.isAwaited = false;
-    this.heldSinceMs = Infinity;
+    leader.onBatchSent();
+    this.piggybackBeganMs = Infinity;
     this.sent = this.replica.last;
   }
 
+  /** Records that settles or the watermark wait for the next write. A wait that has begun earlier continues. */
+  beginPiggyback(nowMs: number): void {
+    this.piggybackBeganMs = Math.min(this.piggybackBeganMs, nowMs);
+  }
+
+  /** Ends that wait. The next `flush` sends them. */
+  endPiggyback(): void {
+    this.piggybackBeganMs = Infinity;
+    this.leader?.endDelay();
+  }
+
   onDelayEnded(): void {
-    if (this.replica.last <= this.sent && this.leader?.isAwaited !== true) return;
-    if (this.leader !== null) this.leader.isAwaited = true;
+    if (this.replica.last <= this.sent && this.leader?.isBatchDue !== true) return;
+    this.leader?.endDelay();
     this.wake();
   }
 
@@ -267,7 +303,7 @@ export class QueueCopy implements LeaderOutput {
 
   /** Waits for work that the next leader would repeat. Returns true if the broker's queue has ended. */
   private endWhenQuiet(): boolean {
-    if (this.commits?.permit?.close() === false && this.host.nowMs() < this.endsAtMs) return false;
+    if (this.commits?.deliveryBound?.beginHandOver() === false && this.host.nowMs() < this.endsAtMs) return false;
     this.endLeadership();
     return true;
   }
@@ -306,15 +342,15 @@ export class QueueCopy implements LeaderOutput {
   /**
    * Returns the member that takes over, or null if none is ready. If several are ready, the queue's id selects one,
    * which spreads the queues over the members.
-   * @param wished the preferred member, which is waited for
+   * @param preferred the preferred member, which is waited for
    * @param isLate if true, a member that lacks the last operations is accepted
    */
-  successor(wished: string | null, isLate: boolean): string | null {
+  successor(preferred: string | null, isLate: boolean): string | null {
     if (!this.endWhenQuiet()) return null;
     const { leader, queue, host, replica } = this;
     leader?.flush(true); // tells the next leader the current watermark
     const members = this.members();
-    const asked = wished !== null && members.includes(wished) ? [wished] : members;
+    const asked = preferred !== null && members.includes(preferred) ? [preferred] : members;
     // A commit would wait for the disk of this node, although the next leader needs only the operations.
     const isSick = host.health.severityOf(host.nodeId) !== Severity.none;
     const complete = asked.filter((id) => (isSick ? leader?.reachOf(id) === replica.last : leader?.canHandOverTo(id)));
@@ -401,8 +437,8 @@ export class QueueCopy implements LeaderOutput {
   }
 
   wake(): void {
-    if (this.isWoken) return;
-    this.isWoken = true;
+    if (this.flushState !== 'idle') return;
+    this.flushState = 'requested';
     this.host.scheduler.wake(this);
   }
 }

@@ -8,7 +8,7 @@
  *               returns the position of the original: confirm when that is committed, and mayConfirm is true (rule 20).
  *               Accept publishes of a node in order, and only after telling it that this node leads the queue. Otherwise a
  *               later sequence would make earlier ones look like duplicates (rule 22).
- *   deliver     Immediately while isFlowing, otherwise when committed (rule 8). `Permit` limits this further
+ *   deliver     Immediately while isFlowing, otherwise when committed (rule 8). `DeliveryBound` limits this further
  *               (rules 36 and 57). isCurrent() checks whether an ack names a position of this log (rule 3).
  *   settle      settle(ranges) for acks, auto-acks and expiry. Answer, and release the message, when it is committed.
  *   promotion   Read the live messages from the store.
@@ -68,8 +68,11 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
   private nowMs: number;
   /** True if the followers must be sent the watermark even without new operations. */
   isWatermarkDue = false;
-  /** True if the next batch must not be delayed. Initially true, because clients are waiting for the new leader. */
-  isAwaited = true;
+  /**
+   * `due` lasts from `hurry` or `endDelay` until `onBatchSent`. Clients are waiting for the first batch of a new
+   * leader.
+   */
+  private nextBatch: 'may-wait' | 'due' = 'due';
   /** The last time at which `advance` found that `lastSeen` was committed, which means that commits keep up. */
   private flowedMs: number;
   /** Since when operations wait without any commit. Infinity if none wait. */
@@ -118,7 +121,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
   private forgetBound(): void {
     const flags = this.role.loneRoute === undefined ? 0 : BoundFlag.lone;
     this.syncTarget = this.append(OperationKind.bound, true, UNKNOWN_BOUND.toNumbers(flags));
-    this.isAwaited = true;
+    this.endDelay();
   }
 
   /**
@@ -160,7 +163,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     return this.role.replicas.length === 1 && !this.role.isUncleanAllowed && !this.role.isShort;
   }
 
-  /** True while a commit is running and there are no followers. New operations would only wait for its end. */
+  /** True while a database commit is running and there are no followers. New operations would only wait for its end. */
   get isWritingAlone(): boolean {
     return this.replica.applied > this.replica.watermark && this.isAlone;
   }
@@ -197,7 +200,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
   }
 
   /** False while another replica may lead (rule 57). */
-  get mayDeliver(): boolean {
+  get isWitnessed(): boolean {
     return this.role.replicas.length === 1 || this.node.isWitnessed();
   }
 
@@ -217,7 +220,14 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     return this.role.loneRoute === 'pair' && this.role.inSync.length === 2;
   }
 
-  /** True if every replica that can lead next has the last lone bound, or will learn that it lacks it (rule 61). */
+  /**
+   * True if every replica that can lead next has the last lone bound, or will learn that it lacks it (rule 61).
+   *
+   * There are three ways. The bound is committed, so all of them have it. Or the roster names its position, and a new
+   * leader compares that with the end of its log (rule 62). Or the bound is on this disk, and no other replica can
+   * deliver before it has asked this one (rule 63). A pair needs the third way, because two nodes cannot change the
+   * roster while one hangs.
+   */
   get isLoneBoundSafe(): boolean {
     const { loneAt, replica } = this;
     const noted = this.role.loneBound;
@@ -331,10 +341,27 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     return true;
   }
 
-  /** Ends the delay of new operations, because a client may be waiting until they are committed. */
+  /** True if the next batch must not be delayed. */
+  get isBatchDue(): boolean {
+    return this.nextBatch === 'due';
+  }
+
+  /**
+   * Ends the delay of new operations and requests a `flush`, because a client may be waiting until they are committed.
+   */
   hurry(): void {
-    this.isAwaited = true;
+    this.nextBatch = 'due';
     this.output.wake();
+  }
+
+  /** Like `hurry`, for a caller that has already arranged a `flush`. */
+  endDelay(): void {
+    this.nextBatch = 'due';
+  }
+
+  /** Called after a `flush` that has sent the batch. Later operations may be delayed again. */
+  onBatchSent(): void {
+    this.nextBatch = 'may-wait';
   }
 
   /** Requests a call of `flush`. */
@@ -453,7 +480,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     this.replica.applySkipped();
     const wasPair = this.isPair;
     this.role = role;
-    if (this.isPair !== wasPair) this.output.wake(); // so that `Permit` renews the bound
+    if (this.isPair !== wasPair) this.output.wake(); // so that `DeliveryBound` renews the bound
     this.followers.onRole(role);
     this.set.onRole(role);
     this.advanceWatermark();
@@ -502,7 +529,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     if (this.inheritance.state === 'unchecked') return false;
     const isSent = this.followers.isAllSent && !this.bodies.isOwing;
     if (this.deferredJoins.size > 0 || this.replica.watermark < this.replica.last || !isSent) return false;
-    return this.set.required.every((nodeId) => !this.followers.isAwaited(nodeId, this.nowMs));
+    return this.set.required.every((nodeId) => !this.followers.expectsAnswerFrom(nodeId, this.nowMs));
   }
 
   /** Ends the leadership. Nothing is confirmed afterwards. */
@@ -543,7 +570,18 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     return feed === undefined ? UNKNOWN : Math.max(feed.stored, feed.fetched);
   }
 
-  /** Recomputes the watermark, and reports it if it has risen (rules 6 to 8). */
+  /**
+   * Recomputes the watermark, and reports it if it has risen (rules 6 to 8).
+   *
+   * Publishers get their confirms at the watermark, so every replica that can be elected must have stored the log up to
+   * it. That is why the minimum is taken over the required set, and not over the in-sync set that this node has
+   * applied. The metadata may already have accepted a proposal that adds a replica. If the watermark passed that
+   * replica, it could be elected without a confirmed message.
+   *
+   * A follower without a feed counts as UNKNOWN, which stops the watermark. Its earlier answers prove nothing, because
+   * it may have truncated its log or lost its disk since then. The watermark never falls, because replicas have deleted
+   * the messages that were settled below it (rule 4).
+   */
   private advanceWatermark(): void {
     const { replica } = this;
     const { required } = this.set;
@@ -564,9 +602,9 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
 
   private review(): void {
     if (this.isStopped) return;
-    this.set.isStuck = this.nowMs - this.stuckSinceMs >= SILENCE_MS_MAX;
+    const isStuck = this.nowMs - this.stuckSinceMs >= SILENCE_MS_MAX;
     const needsNote = !this.isLoneBoundSafe && !this.isOwnDiskEnough;
-    const change = this.set.review(this.healthOf, needsNote ? this.loneAt : -1);
+    const change = this.set.review(this.healthOf, needsNote ? this.loneAt : -1, isStuck);
     if (change === null) return;
     this.output.propose(change);
   }

@@ -43,14 +43,15 @@ import { Firehose } from './publishing/firehose.ts';
 import { type MessageSource, Republishing } from './publishing/republishing.ts';
 import { WideFanout } from './publishing/wide-fanout.ts';
 import { WindDown } from './publishing/wind-down.ts';
-import { AsideBudget } from './queue/aside-budget.ts';
+import { AsideBudget } from './queue/budgets/aside-budget.ts';
+import { DeliveryBudget } from './queue/budgets/delivery-budget.ts';
+import { FirstReads } from './queue/budgets/first-reads.ts';
 import type { QueueContext, QueueMemoryLimits } from './queue/context.ts';
-import { DeliveryBudget } from './queue/delivery-budget.ts';
-import { FirstReads } from './queue/first-reads.ts';
 import type { LiveQueue } from './queue/live-queue.ts';
 import { LocalQueue } from './queue/local-queue.ts';
-import type { EffectivePolicy, HolderId } from './queue/queue.ts';
+import type { HolderId } from './queue/queue.ts';
 import { QUEUE_TYPES } from './queue/registry.ts';
+import type { EffectivePolicy } from './queue/settings/arguments.ts';
 import { UnusableQueue } from './queue/unusable-queue.ts';
 import { publisherIdOf } from './serving/publisher-id.ts';
 import { BrokerSession } from './sessions/broker-session.ts';
@@ -510,11 +511,11 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
 
 /** Lets the clients of this node keep their unsettled messages. Other nodes report theirs to the new leader. */
 function passHolders(local: LocalQueue, client: QueueClient, remote: RemotePeers): void {
-  const served = new Set(remote.forgetHolders(local.id));
-  for (const id of served) local.scheduler.remove(id); // without a cancel: their nodes subscribe again by themselves
+  const remoteHolders = new Set(remote.forgetHolders(local.id));
+  for (const id of remoteHolders) local.scheduler.remove(id); // without a cancel: their nodes subscribe again by themselves
   local.successor = client;
   for (const { id, items } of local.unsettled.all()) {
-    if (served.has(id)) continue;
+    if (remoteHolders.has(id)) continue;
     for (const item of items.values()) client.holders.open(id).hold(item.epoch, item.position, item.deliveryCount);
   }
 }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { LeaderReads } from '../../node/admin/messages/leader-reads.ts';
-import { countsByPriority, oldestMessageMs } from '../../node/broker/queue/backlog-figures.ts';
+import { countsByPriority, oldestMessageMs } from '../../node/broker/queue/inspection/backlog-figures.ts';
 import { LocalQueue } from '../../node/broker/queue/local-queue.ts';
 import { type Modification, SettleOutcome } from '../../node/broker/queue/queue.ts';
 import type { Topology } from '../../node/broker/topology/topology.ts';
@@ -68,7 +68,7 @@ test('a retry stores the release of messages that the queue has not read, also b
     assert.deepEqual(await scene.retry(reads), { count: 700 }, 'a repeated question gets the same answer');
     scene.restart();
     assert.ok(scene.queue instanceof LocalQueue);
-    assert.equal(scene.queue.contents.returner.delayedBelow(0), 0, 'no due time is left on disk');
+    assert.equal(scene.queue.contents.requeuer.delayedBelow(0), 0, 'no due time is left on disk');
   }
 });
 

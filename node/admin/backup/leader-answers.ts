@@ -7,11 +7,11 @@
 import { encodeMessages } from '../../../proto/backup/contents.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { within } from '../../base/within.ts';
-import { SLICE_BYTES_MAX } from '../../broker/queue/browser.ts';
+import { byPosition } from '../../broker/queue/collections/ordered-ring.ts';
+import type { BackupWatch, Cursors } from '../../broker/queue/contents/backup-watches.ts';
 import type { LogRequest, LogSlice } from '../../broker/queue/contents-owner.ts';
-import { type Cursors, Watch } from '../../broker/queue/departures.ts';
+import { SLICE_BYTES_MAX } from '../../broker/queue/inspection/browser.ts';
 import type { LocalQueue } from '../../broker/queue/local-queue.ts';
-import { byPosition } from '../../broker/queue/ordered-ring.ts';
 import type { QueueReply } from '../../broker/queue/queue.ts';
 import { ledQueueOf } from '../../broker/stored/internal-queues.ts';
 import type { Topology } from '../../broker/topology/topology.ts';
@@ -67,16 +67,16 @@ export async function answerAsLeader(
     const { cursors, until } = question;
     if (watch?.state === 'open' && watch.end !== null) return sliceOf(queue, watch, cursors, until);
     // A message that is requeued without end would leave its position during every read.
-    const brief = new Watch(queue.contents, { freeBytes: SLICE_BYTES_MAX }, 0);
+    const brief = queue.contents.watchForBackup({ freeBytes: SLICE_BYTES_MAX }, 0);
     brief.cut();
     const slice = await sliceOf(queue, brief, cursors, until).finally(() => brief.close());
     return slice && { ...slice, isWatched: false };
   }
   if (!(await isCommitted(queue))) return null;
   const { contents } = queue;
-  const count = contents.waitingCount + queue.unsettledCount + (contents.uncommitted?.count ?? 0);
+  const count = contents.waitingCount + queue.unsettledCount + (contents.readyAfterCommit?.count ?? 0);
   let attempts = 0;
-  while (attempts < ATTEMPTS_MAX && contents.repeats.knows(question.backupId + attempts, 1)) attempts++;
+  while (attempts < ATTEMPTS_MAX && contents.duplicates.knows(question.backupId + attempts, 1)) attempts++;
   return { count, transientCount: count - contents.persistentCount, attempts };
 }
 
@@ -87,7 +87,7 @@ export async function answerAsLeader(
  */
 async function sliceOf(
   queue: LocalQueue | null,
-  watch: Watch,
+  watch: BackupWatch,
   before: Cursors,
   asked: number | null,
 ): Promise<Answers['slice'] | null> {

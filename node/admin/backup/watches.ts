@@ -1,9 +1,10 @@
 /**
- * The watches that backups keep on the queues that this node leads (`node/broker/queue/departures.ts`). They are only in
- * memory, and end if their backup falls silent. A backup notices a missing watch when it reads the queue.
+ * The watches that backups keep on the queues that this node leads (`node/broker/queue/contents/backup-watches.ts`).
+ * They are only in memory, and end if their backup falls silent. A backup notices a missing watch when it reads the
+ * queue.
  */
 
-import { Watch, type WatchBudget } from '../../broker/queue/departures.ts';
+import type { BackupWatch, WatchBudget } from '../../broker/queue/contents/backup-watches.ts';
 import { ledQueueOf } from '../../broker/stored/internal-queues.ts';
 import type { Topology } from '../../broker/topology/topology.ts';
 
@@ -23,9 +24,12 @@ export type WatchStep =
 
 export class Watches {
   private readonly budget: WatchBudget = { freeBytes: KEPT_BYTES_MAX };
-  private readonly cuts = new Map<string, { readonly byQueue: Map<number, Watch>; readonly timer: NodeJS.Timeout }>();
+  private readonly cuts = new Map<
+    string,
+    { readonly byQueue: Map<number, BackupWatch>; readonly timer: NodeJS.Timeout }
+  >();
 
-  find(cutId: string | undefined, queueId: number): Watch | null {
+  find(cutId: string | undefined, queueId: number): BackupWatch | null {
     return this.cuts.get(cutId ?? '')?.byQueue.get(queueId) ?? null;
   }
 
@@ -41,7 +45,7 @@ export class Watches {
     for (const [id, from] of step.type === 'watch' ? step.queues : []) {
       const queue = ledQueueOf(topology.queuesById.get(id)?.queue ?? null);
       if (queue === null || queue.isDeleted || cut.byQueue.has(id)) continue;
-      cut.byQueue.set(id, new Watch(queue.contents, this.budget, from));
+      cut.byQueue.set(id, queue.contents.watchForBackup(this.budget, from));
     }
     if (step.type === 'cut') for (const watch of cut.byQueue.values()) watch.cut();
     if (KEPT_BYTES_MAX - this.budget.freeBytes < URGENT_BYTES) return { urgent: [] };

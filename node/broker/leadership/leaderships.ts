@@ -12,8 +12,9 @@ import { AddressCache } from '../../../proto/entry/address-cache.ts';
 import type { QueueClient } from '../proxy/queue-client.ts';
 import type { QueueContext } from '../queue/context.ts';
 import { LocalQueue } from '../queue/local-queue.ts';
-import { type EffectivePolicy, type QueueReply, UNREACHABLE_MS_MAX } from '../queue/queue.ts';
+import { type QueueReply, UNREACHABLE_MS_MAX } from '../queue/queue.ts';
 import { createQueue } from '../queue/registry.ts';
+import type { EffectivePolicy } from '../queue/settings/arguments.ts';
 import { StreamLeader } from '../stream/stream-leader.ts';
 import { Leadership, type NodeState } from './leadership.ts';
 
@@ -112,8 +113,13 @@ export class Leaderships implements LeadershipListener {
         return Math.max(log.uncommittedBytes, queues.store.unwrittenBytes);
       },
     };
-    const queue = createQueue(definition, policy, { ...queues, store, positions: log, permit: log.permit });
-    queue.isOpening = true;
+    const queue = createQueue(definition, policy, {
+      ...queues,
+      store,
+      positions: log,
+      deliveryBound: log.deliveryBound,
+    });
+    queue.beginOpening();
     const members = new Map<string, NodeState>(queues.cluster.nodeIds().map((id) => [id, 'ended']));
     for (const id of context.silentNodes()) members.set(id, 'silent');
     for (const id of context.liveNodes()) members.set(id, 'up');

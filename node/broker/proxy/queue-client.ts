@@ -27,16 +27,14 @@ import type { Carrier, QueuePath } from '../calls/carrier.ts';
 import { REMOVE_IF_EMPTY, REMOVE_IF_UNUSED, TOUCH_DECLARED } from '../calls/questions.ts';
 import { isTakenOver } from '../calls/taken-over.ts';
 import type { QueueCounters } from '../meters/queue-counters.ts';
-import { effectiveSettings, type QueueSettings } from '../queue/arguments.ts';
 import type { QueueOwner } from '../queue/context.ts';
-import { removeWithoutLeader } from '../queue/forced-removal.ts';
-import type { LiveQueue } from '../queue/live-queue.ts';
-import type { LocalQueue } from '../queue/local-queue.ts';
+import { unknownStatus } from '../queue/inspection/queue-status.ts';
+import { removeWithoutLeader } from '../queue/lifecycle/forced-removal.ts';
+import type { LedQueue, LiveQueue } from '../queue/live-queue.ts';
 import {
   type ConsumerSink,
   type ConsumerStatus,
   type CreditQuestion,
-  type EffectivePolicy,
   type HolderId,
   type Modification,
   PublishOutcome,
@@ -49,7 +47,7 @@ import {
   type SettleOutcome,
   type SubscribeRequest,
 } from '../queue/queue.ts';
-import { unknownStatus } from '../queue/queue-status.ts';
+import { type EffectivePolicy, effectiveSettings, type QueueSettings } from '../queue/settings/arguments.ts';
 import type { StreamQuestion } from '../stream/questions.ts';
 import { ParkedQuestions } from './parked-questions.ts';
 import { type FlowOwner, PublishFlow } from './publish-flow.ts';
@@ -68,16 +66,16 @@ export class QueueClient implements LiveQueue, FlowOwner {
   definition: QueueDefinition;
   settings: QueueSettings;
   /** The local queue, while this node leads it. Only for queues with replicas. */
-  led: (LiveQueue & Partial<Pick<LocalQueue, 'contents' | 'lifetime'>>) | null = null;
+  led: LedQueue | null = null;
   private readonly leaderOf: LeaderOf;
   private readonly owner: QueueOwner;
   readonly hasFeature: (name: FeatureName) => boolean;
   leader: RemoteLeader;
   /** Whether the leader has confirmed on the current link that it serves this queue. */
-  private isLeading = false;
+  private isLeaderConfirmed = false;
   /** Number of `lead` requests so far. Only the answer to the last one counts. */
   private leadQuestions = 0;
-  /** Requests that wait for `isLeading`. */
+  /** Requests that wait for `isLeaderConfirmed`. */
   private readonly parked = new ParkedQuestions();
   private readonly publishes = new RemotePublishes(this);
   /** True while new publishes are kept from the local leader, because it may have been replaced. */
@@ -139,7 +137,7 @@ export class QueueClient implements LiveQueue, FlowOwner {
   }
 
   private pathFor(bodyBytes: number): QueuePath | null {
-    return this.isLeading ? (this.leader.carrier?.pathOf(this.id, bodyBytes) ?? null) : null;
+    return this.isLeaderConfirmed ? (this.leader.carrier?.pathOf(this.id, bodyBytes) ?? null) : null;
   }
 
   get isUnreachable(): boolean {
@@ -151,10 +149,9 @@ export class QueueClient implements LiveQueue, FlowOwner {
   }
 
   get waitsForNodes(): boolean {
-    if (!this.isLeading) return !this.isUnavailable;
-    const lookAhead = this.led?.contents?.lookAhead ?? null;
-    if (lookAhead !== null) return !lookAhead.isLeading;
-    return this.lacksMember;
+    if (!this.isLeaderConfirmed) return !this.isUnavailable;
+    const mayDeliver = this.led?.mayDeliver;
+    return mayDeliver === undefined ? this.lacksMember : !mayDeliver;
   }
 
   /** True if this node has no link to a member of the in-sync set. */
@@ -200,7 +197,7 @@ export class QueueClient implements LiveQueue, FlowOwner {
     former.removeQueue(this);
     for (const id of this.holders.ids()) former.removeHolder(id);
     this.leader = this.leaderOf(this.definition.leader);
-    this.isLeading = false;
+    this.isLeaderConfirmed = false;
     this.isLeaderFull = false;
     this.isProbing = false;
     this.interruptPublishes();
@@ -296,11 +293,11 @@ export class QueueClient implements LiveQueue, FlowOwner {
    * mark them as redelivered (rule 22). Sessions and internal queues rely on the order of publishes and settles.
    */
   private probeIfUnsure(): void {
-    const lookAhead = this.led?.contents?.lookAhead;
-    if (lookAhead?.isLeading !== false || isTakenOver(this.definition, null)) return;
+    const { led } = this;
+    if (led?.mayDeliver !== false || isTakenOver(this.definition, null)) return;
     this.isProbing = true;
     this.interruptPublishes();
-    lookAhead.probe({ onBarrier: () => this.endProbing() });
+    led.probe?.({ onBarrier: () => this.endProbing() });
   }
 
   private endProbing(): void {
@@ -549,7 +546,7 @@ export class QueueClient implements LiveQueue, FlowOwner {
   onLink(): void {
     const { carrier } = this.leader;
     // Resume only once per link. A second resume would make the leader requeue the deliveries that are in flight.
-    if (carrier === null || this.isDeleted || this.isLeading) return;
+    if (carrier === null || this.isDeleted || this.isLeaderConfirmed) return;
     if (this.definition.replication === null) {
       if (this.leader.isServing) this.begin(carrier);
       return;
@@ -566,13 +563,13 @@ export class QueueClient implements LiveQueue, FlowOwner {
   }
 
   onLinkDown(): void {
-    this.isLeading = false;
+    this.isLeaderConfirmed = false;
     this.interruptPublishes();
     this.parked.runAll();
   }
 
   private begin(carrier: Carrier): void {
-    this.isLeading = true;
+    this.isLeaderConfirmed = true;
     this.resume(carrier.pathOf(this.id));
     // For queues without replicas, RemotePeer sends one `resumed` for all.
     if (this.definition.replication !== null) {

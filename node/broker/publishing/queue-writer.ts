@@ -7,8 +7,8 @@
  * publishes are pending, the publisher is paused.
  *
  * If a queue has no leader, publishes of clients are rejected, unless the sink has `waitsForLeaders`. A queue writer
- * with the role `patient`, as for dead letters, retries a limited number of such publishes instead. Only that writer waits for
- * the queues of QoS 0 subscriptions (best-effort.ts).
+ * with the role `retrying`, as for dead letters, retries a limited number of such publishes instead. Only that writer
+ * waits for the queues of QoS 0 subscriptions (best-effort.ts).
  *
  * Messages for a queue that the alarm of another node blocks are held (blocked-targets.ts), if the sink has
  * `onBlocked`. The other queues of such a message get it at once.
@@ -28,9 +28,9 @@ import type { PeerAlarms, PeerAlarmWatcher, PeerBlock } from '../alarms/peer-ala
 import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
 import type { QueueDestination } from '../exchange/binding.ts';
 import { type PublisherSink, PublishResult } from '../front-end/session.ts';
-import { deadLettersRefused } from '../queue/arguments.ts';
-import { DYING_BYTES_MAX, DYING_COUNT_MAX } from '../queue/dying.ts';
+import { DEAD_LETTERS_BYTES_MAX, DEAD_LETTERS_COUNT_MAX } from '../queue/dead-letters/pending-dead-letters.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts';
+import { deadLettersRefused } from '../queue/settings/arguments.ts';
 import { UnusableQueue } from '../queue/unusable-queue.ts';
 import { BlockedTargets, type BlockedWriter } from './blocked-targets.ts';
 import { ConfirmTracker } from './confirm-tracker.ts';
@@ -59,8 +59,8 @@ export const PENDING_BYTES_MAX = 64 * 1024 * 1024;
 export const FAN_OUT_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Limits of one queue's dead letters that wait for a queue without a leader. Higher limits could stall the source. */
-const AWAY_COUNT_MAX = DYING_COUNT_MAX / 2;
-const AWAY_BYTES_MAX = DYING_BYTES_MAX / 2;
+const AWAY_COUNT_MAX = DEAD_LETTERS_COUNT_MAX / 2;
+const AWAY_BYTES_MAX = DEAD_LETTERS_BYTES_MAX / 2;
 
 const ATTEMPTS_PER_TURN = 3;
 const RETRY_MS_MIN = 10;
@@ -92,7 +92,7 @@ export class QueueWriter
   isSentAway = false;
   private readonly context: QueueWriterContext;
   private readonly sink: PublisherSink;
-  private readonly role: 'client' | 'patient' | 'broker';
+  private readonly role: 'client' | 'retrying' | 'broker';
   private readonly tracker = new ConfirmTracker();
   private readonly targets = new LazyMap<number, PublishTarget>();
   private readonly movedTargets = new LazySet<PublishTarget>();
@@ -313,7 +313,7 @@ export class QueueWriter
   }
 
   private isBestEffort({ destination }: PublishTarget): boolean {
-    return destination.isBestEffort && this.role !== 'patient' && this.context.bestEffort !== null;
+    return destination.isBestEffort && this.role !== 'retrying' && this.context.bestEffort !== null;
   }
 
   private answered(token: number, outcome: PublishOutcome): void {
@@ -416,7 +416,7 @@ export class QueueWriter
     const count = this.tracker.count - (this.blocked?.heldCount ?? 0);
     const bytes = this.tracker.bytes - (this.blocked?.heldBytes ?? 0);
     const isRoomLeft = count <= AWAY_COUNT_MAX && bytes <= AWAY_BYTES_MAX && this.sink.hasRoomToWait !== false;
-    return this.role === 'patient' && isRoomLeft ? PublishOutcome.moved : PublishOutcome.rejected;
+    return this.role === 'retrying' && isRoomLeft ? PublishOutcome.moved : PublishOutcome.rejected;
   }
 
   // Cold: a message has very many queues.
@@ -543,7 +543,7 @@ export class QueueWriter
       count > PENDING_COUNT_MAX * share ||
       bytes > PENDING_BYTES_MAX * share ||
       (this.waiting !== null && this.waiting.bytes > WAITING_BYTES_MAX * share) ||
-      (fanOutBytes > FAN_OUT_BYTES_MAX * share && this.role !== 'patient' && this.stalledTargets === 0);
+      (fanOutBytes > FAN_OUT_BYTES_MAX * share && this.role !== 'retrying' && this.stalledTargets === 0);
     if (isOver === this.isOverLimit) return;
     this.isOverLimit = isOver;
     this.tellFlow();

@@ -2,7 +2,7 @@
 
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { FeatureName } from '../../../cluster/metadata/features.ts';
-import type { Permit } from '../../../cluster/replication/permit.ts';
+import type { DeliveryBound } from '../../../cluster/replication/delivery-bound.ts';
 import type { Clock, MessageTime } from '../../../proto/base/clock.ts';
 import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
@@ -11,9 +11,9 @@ import type { SegmentStore } from '../../../storage/segments/segment-store.ts';
 import type { Deadlines } from '../base/deadlines.ts';
 import type { BrokerMeters } from '../meters/broker-meters.ts';
 import type { DeathReason } from '../meters/drops.ts';
-import type { AsideBudget } from './aside-budget.ts';
-import type { DeliveryBudget } from './delivery-budget.ts';
-import type { FirstReads } from './first-reads.ts';
+import type { AsideBudget } from './budgets/aside-budget.ts';
+import type { DeliveryBudget } from './budgets/delivery-budget.ts';
+import type { FirstReads } from './budgets/first-reads.ts';
 import type { PublishSink, Queue } from './queue.ts';
 
 export interface DeadLetterSink {
@@ -93,7 +93,7 @@ export interface QueueContext {
   /** Assigns positions in a replicated queue. If null, the queue does that itself. */
   readonly positions: LogPositions | null;
   /** Limits the deliveries and dead letters of a replicated queue. */
-  readonly permit?: Permit;
+  readonly deliveryBound?: DeliveryBound;
   readonly deadLetters: DeadLetters;
   readonly owner: QueueOwner;
   readonly deadlines: Deadlines;

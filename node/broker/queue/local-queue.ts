@@ -1,5 +1,5 @@
 /**
- * A classic or quorum queue that this node leads. The two types differ only in their ReturnRule.
+ * A classic or quorum queue that this node leads. The two types differ only in their QueueTypeRules.
  *
  * This class handles the calls of clients (Queue) and of the topology (LiveQueue). Contents stores the messages,
  * Dispatcher delivers them, and Unsettled keeps them until they are settled. The queue has no timer and knows no
@@ -16,27 +16,31 @@ import { queueText, resourceText } from '../../../proto/base/resource-text.ts';
 import { TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import type { LogBarrier } from '../../../storage/messages/message-store.ts';
 import { Refusal } from '../base/refusal.ts';
 import { QueueCounters } from '../meters/queue-counters.ts';
-import { effectiveSettings, type QueueSettings } from './arguments.ts';
-import { type BrowseRequest, Browser } from './browser.ts';
-import { ConsumerCapacity } from './capacity.ts';
-import { ackTimeoutOf } from './consumer-arguments.ts';
-import { Contents } from './contents.ts';
+import { BoundPlanner } from './bound-planner.ts';
+import { DeliveryBudget } from './budgets/delivery-budget.ts';
+import { ackTimeoutOf } from './consumers/consumer-arguments.ts';
+import { QueueConsumer, Scheduler } from './consumers/scheduler.ts';
+import { type Holder, RETURNS_PER_TURN_MAX, Unsettled } from './consumers/unsettled.ts';
+import { type GetQueue, Waiters } from './consumers/waiters.ts';
+import { Contents } from './contents/contents.ts';
 import type { ContentsOwner, LogRequest } from './contents-owner.ts';
 import type { QueueContext } from './context.ts';
-import { carryTransient } from './conversion.ts';
-import { CreditQuestions } from './credit-questions.ts';
-import { DeliveryBudget } from './delivery-budget.ts';
-import { Dispatcher } from './dispatcher.ts';
-import { Lifetime, type LifetimeQueue } from './lifetime.ts';
-import type { LiveQueue } from './live-queue.ts';
-import { purge } from './purge.ts';
+import { ConsumerCapacity } from './delivery/capacity.ts';
+import { CreditQuestions } from './delivery/credit-questions.ts';
+import { Dispatcher } from './delivery/dispatcher.ts';
+import { type BrowseRequest, Browser } from './inspection/browser.ts';
+import { consumersOf, type QueueParts, statusOf } from './inspection/queue-status.ts';
+import { carryTransient } from './lifecycle/conversion.ts';
+import { Lifetime, type LifetimeQueue } from './lifecycle/lifetime.ts';
+import { QueueTimers, type TimedQueue } from './lifecycle/timers.ts';
+import type { LedQueue } from './live-queue.ts';
 import {
   type ConsumerSink,
   type ConsumerStatus,
   type CreditQuestion,
-  type EffectivePolicy,
   type HolderId,
   type Modification,
   PublishOutcome,
@@ -49,15 +53,11 @@ import {
   SettleOutcome,
   type SubscribeRequest,
 } from './queue.ts';
-import { consumersOf, type QueueParts, statusOf } from './queue-status.ts';
-import { RETURNS_PER_TURN_MAX, Returning } from './returning.ts';
-import type { ReturnRule } from './returns.ts';
-import { QueueConsumer, Scheduler } from './scheduler.ts';
-import { type Holder, Unsettled } from './unsettled.ts';
-import { Upkeep, type UpkeepQueue } from './upkeep.ts';
-import { type GetQueue, Waiters } from './waiters.ts';
+import { ReleasedMessages } from './requeue/released-messages.ts';
+import { type EffectivePolicy, effectiveSettings, type QueueSettings } from './settings/arguments.ts';
+import type { QueueTypeRules } from './settings/type-rules.ts';
 
-export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, UpkeepQueue, GetQueue, QueueParts {
+export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, TimedQueue, GetQueue, QueueParts {
   readonly id: number;
   readonly isLed = true;
   definition: QueueDefinition;
@@ -68,45 +68,53 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   deadlineIndex = -1;
   deadlineAtMs = Number.POSITIVE_INFINITY;
 
+  /** Null unless the queue is replicated. */
+  readonly boundPlanner: BoundPlanner | null;
   readonly contents: Contents;
   readonly unsettled: Unsettled;
   readonly scheduler: Scheduler;
   readonly lifetime: Lifetime;
   lastActiveMs = 0;
   isDeleted = false;
-  /** While true, the queue accepts messages and consumers, but delivers and expires nothing. Set before `start`. */
-  isOpening = false;
   /** Lets the user of an internal queue reject publishes. Null for other queues. */
   admit: ((message: Message) => boolean) | null = null;
   /** Replaces this object when the queue gets replicas. It has the holders of this node. */
   successor: Queue | null = null;
-  private isRetired = false;
-  private readonly upkeep: Upkeep;
+  /**
+   *   opening   a new leader collects the claims of its clients
+   *   serving   the usual state, and the first one of a queue without a roster
+   *   retired   the queue becomes replicated, and `successor` replaces this object. This state is final
+   */
+  private state: 'opening' | 'serving' | 'retired' = 'serving';
+  private readonly timers: QueueTimers;
   readonly waiters: Waiters;
-  readonly returning = new Returning();
+  readonly released = new ReleasedMessages();
   private readonly capacity = new ConsumerCapacity();
   private readonly context: QueueContext;
-  private readonly returns: ReturnRule;
+  private readonly typeRules: QueueTypeRules;
   readonly dispatcher: Dispatcher;
   /** Created when an operator first looks at the messages. */
   private browser: Browser | null = null;
   /** Created for the first question. */
   private creditQuestions: CreditQuestions | null = null;
 
-  constructor(definition: QueueDefinition, policy: EffectivePolicy, context: QueueContext, returns: ReturnRule) {
+  constructor(definition: QueueDefinition, policy: EffectivePolicy, context: QueueContext, typeRules: QueueTypeRules) {
     this.id = definition.id;
     this.definition = definition;
     this.context = context;
-    this.returns = returns;
+    this.typeRules = typeRules;
     // The user of an internal queue has its own limits, and may need all messages at once.
     this.unsettled = new Unsettled(isInternalQueue(definition) ? new DeliveryBudget() : context.deliveries);
-    this.contents = new Contents(this, definition, policy, context, returns);
+    const { deliveryBound, cluster, clock } = context;
+    this.boundPlanner =
+      deliveryBound === undefined ? null : new BoundPlanner(this, deliveryBound, cluster, clock.monotonicMs());
+    this.contents = new Contents(this, definition, policy, context, typeRules, this.boundPlanner);
     this.scheduler = new Scheduler(this.contents.settings.isSingleActive);
     this.scheduler.setReplacesActive(this.settings.behaviour.replacesActive);
     this.lifetime = new Lifetime(this, context);
-    this.upkeep = new Upkeep(this, context.deadlines);
+    this.timers = new QueueTimers(this, context.deadlines);
     this.waiters = new Waiters(this, context.deadlines);
-    this.dispatcher = new Dispatcher(this, this.upkeep, context);
+    this.dispatcher = new Dispatcher(this, this.timers, context);
   }
 
   get settings(): QueueSettings {
@@ -122,7 +130,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   }
 
   get unsettledCount(): number {
-    return this.unsettled.count + this.contents.dying.count;
+    return this.unsettled.count + this.contents.inTransit.count;
   }
 
   get consumerCount(): number {
@@ -164,13 +172,13 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     this.isDeleted = true;
     this.contents.meters.onDrop(this, this.lifetime.dropName, this.contents.waitingCount + this.unsettled.count);
     this.contents.meters.onQueueEnd(this);
-    this.upkeep.stop();
+    this.timers.stop();
     this.browser?.end();
     this.waiters.endAll('gone');
     this.contents.remove();
     this.unsettled.budget.forget(this.dispatcher);
     this.unsettled.clear();
-    this.returning.clear();
+    this.released.clear();
     for (const consumer of [...this.scheduler.all()]) {
       this.scheduler.remove(consumer.request.holder);
       consumer.sink.onCancelled(consumer.request.holder, 'queue-deleted');
@@ -179,6 +187,24 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   }
 
   // Replication
+
+  /** While true, the queue delivers and expires nothing. */
+  get isOpening(): boolean {
+    return this.state !== 'serving';
+  }
+
+  get mayDeliver(): boolean {
+    return this.boundPlanner?.mayDeliver ?? true;
+  }
+
+  probe(barrier: LogBarrier): void {
+    this.boundPlanner?.probe(barrier);
+  }
+
+  /** Accepts messages and consumers, but delivers nothing until `startServing`. Call it before `start`. */
+  beginOpening(): void {
+    this.state = 'opening';
+  }
 
   /** Assigns a message to the holder that received it from the previous leader. */
   claim(holder: HolderId, item: QueuedMessage): void {
@@ -190,7 +216,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
 
   /** Starts deliveries after all claims were made. */
   startServing(): void {
-    this.isOpening = false;
+    this.state = 'serving';
     this.wake();
   }
 
@@ -200,8 +226,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
    * @param done called when all publishes are stored and answered, so that the log can be closed
    */
   closeForReplication(done: () => void, carry: Carry): void {
-    this.isOpening = true;
-    this.isRetired = true;
+    this.state = 'retired';
     for (const consumer of [...this.scheduler.all()]) {
       this.scheduler.remove(consumer.request.holder);
       consumer.sink.onCancelled(consumer.request.holder, 'failover');
@@ -211,7 +236,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
       this.stopLeading();
       done();
     };
-    if (this.returning.isBusy) this.returnSome(Number.POSITIVE_INFINITY);
+    if (this.released.isRequeuing) this.returnSome(Number.POSITIVE_INFINITY);
     carryTransient(this.contents, this.unsettled, carry, end);
   }
 
@@ -220,19 +245,19 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     if (this.isDeleted) return;
     this.isDeleted = true;
     this.contents.meters.onQueueEnd(this);
-    this.upkeep.stop();
+    this.timers.stop();
     this.browser?.end();
     this.waiters.stopLeading();
     this.contents.stopLeading();
     this.unsettled.budget.forget(this.dispatcher);
     this.unsettled.clear();
-    this.returning.clear();
+    this.released.clear();
   }
 
   // Publishing and consuming
 
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome {
-    if (this.isRetired) return PublishOutcome.moved;
+    if (this.state === 'retired') return PublishOutcome.moved;
     if (this.isDeleted) return PublishOutcome.gone;
     if (this.admit !== null && !message.isRestored && !this.admit(message)) return PublishOutcome.rejected;
     if (!this.isDirty) this.wake();
@@ -252,7 +277,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
       sink.onQueueReply(this, token, { type: 'refused', refusal });
       return;
     }
-    const implicitPrefetch = isInternalQueue(this.definition) ? 0 : this.returns.implicitPrefetch;
+    const implicitPrefetch = isInternalQueue(this.definition) ? 0 : this.typeRules.implicitPrefetch;
     const subscription = new QueueConsumer(request, consumer, implicitPrefetch);
     subscription.hadCreditAtMs = this.context.clock.monotonicMs();
     if (!request.isAutoAck) this.unsettled.open(request.holder, subscription, ackTimeoutOf(request, this.settings));
@@ -270,7 +295,7 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     const consumer = this.scheduler.remove(holder);
     if (consumer !== null) {
       this.unsettled.endSubscription(holder);
-      this.contents.lookAhead?.onUse(this.context.clock.monotonicMs());
+      this.boundPlanner?.onUse(this.context.clock.monotonicMs());
       this.afterConsumer();
     }
     this.lifetime.whenSettled(sink, () => sink.onQueueReply(this, token, { type: 'cancelled' }));
@@ -286,8 +311,8 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   setCredit(holder: HolderId, limit: number, question: CreditQuestion | null): void {
     const consumer = this.scheduler.get(holder);
     if (consumer === null) return;
-    if (question !== null) this.creditQuestions ??= new CreditQuestions(this, this.dispatcher, this.upkeep);
-    if (question?.until !== undefined) consumer.limitImplicitly(this.returns.implicitPrefetch);
+    if (question !== null) this.creditQuestions ??= new CreditQuestions(this, this.dispatcher, this.timers);
+    if (question?.until !== undefined) consumer.limitImplicitly(this.typeRules.implicitPrefetch);
     this.creditQuestions?.set(consumer, question);
     if (consumer.credit && limit <= consumer.deliveredCount) consumer.hadCreditAtMs = this.context.clock.monotonicMs();
     if (this.scheduler.setLimit(consumer, limit) || question !== null) this.wake();
@@ -333,19 +358,19 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     } else if (held.sink !== null && held.items.size === 0) {
       this.unsettled.close(held); // its subscription has ended
     }
-    if (held.keptCount > 0) held.keptCount--;
+    if (held.autoAckCount > 0) held.autoAckCount--;
     else if (outcome === SettleOutcome.accept) this.counters.ack++;
     if (outcome === SettleOutcome.accept) {
       if (held.isMover) this.contents.finishMoved(item);
       else this.contents.finish(item);
     } else if (outcome === SettleOutcome.reject) {
-      this.contents.returner.reject(item, consumer?.request ?? null, change);
+      this.contents.requeuer.reject(item, consumer?.request ?? null, change);
     } else {
       const cause = outcome === SettleOutcome.requeue ? 'requeued' : 'restored';
       const isLost = outcome === SettleOutcome.lost;
       if (held.sink === null && !isLost) item.isRedelivered = true; // also after an operator's get
       if (isLost || outcome === SettleOutcome.unsent) this.contents.lanes.requeue(item);
-      else this.contents.returner.giveBack(item, consumer?.request ?? null, cause, change);
+      else this.contents.requeuer.giveBack(item, consumer?.request ?? null, cause, change);
       this.contents.eviction.limitReturned();
     }
   }
@@ -358,8 +383,8 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     const held = this.unsettled.holder(holder);
     if (held !== null) {
       held.consumer = null;
-      const blamed = this.dispatcher.blame(held, cause);
-      this.returning.add(this.unsettled.end(held), consumer?.request ?? null, cause, blamed);
+      const counted = this.dispatcher.countedReturnsOf(held, cause);
+      this.released.add(this.unsettled.end(held), consumer?.request ?? null, cause, counted);
       this.returnSome(RETURNS_PER_TURN_MAX);
     }
     if (consumer !== null) this.afterConsumer();
@@ -367,9 +392,9 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
 
   /** Requeues up to `countMax` messages of released holders at their original positions. */
   private returnSome(countMax: number): void {
-    const isAll = this.returning.step(countMax, (item, by, cause) => {
+    const isAll = this.released.step(countMax, (item, by, cause) => {
       this.unsettled.exit(item);
-      this.contents.returner.giveBack(item, by, cause);
+      this.contents.requeuer.giveBack(item, by, cause);
     });
     if (isAll) this.contents.eviction.limitReturned();
     this.wake();
@@ -377,8 +402,8 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
 
   /** Requeues all messages of a holder. This takes several turns if there are many. */
   giveBackAll(held: Holder): void {
-    const blamed = this.dispatcher.blame(held, 'revoked');
-    this.returning.add(this.unsettled.takeAll(held), held.consumer?.request ?? null, 'revoked', blamed);
+    const counted = this.dispatcher.countedReturnsOf(held, 'revoked');
+    this.released.add(this.unsettled.takeAll(held), held.consumer?.request ?? null, 'revoked', counted);
     this.returnSome(RETURNS_PER_TURN_MAX);
     if (held.consumer !== null) this.scheduler.update(held.consumer);
   }
@@ -396,26 +421,26 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
     if (this.isDeleted || this.isOpening) return;
     const { contents } = this;
     contents.timeMs = this.context.messageTime.nowMs();
-    if (this.returning.isBusy) this.returnSome(RETURNS_PER_TURN_MAX);
+    if (this.released.isRequeuing) this.returnSome(RETURNS_PER_TURN_MAX);
     if (contents.delayed?.advance(contents.timeMs) === true) this.wake();
-    contents.groups?.beginTurn(this.unsettled, this.returning.isBusy);
+    contents.groups?.beginTurn(this.unsettled, this.released.isRequeuing);
     this.waiters.serveGets();
     if (this.dispatch()) contents.eviction.offered();
     contents.endTurn();
     this.browser?.step();
     const nowMs = this.context.clock.monotonicMs();
-    if (contents.lookAhead !== null) this.upkeep.wakeAt(contents.lookAhead.plan(nowMs));
+    if (this.boundPlanner !== null) this.timers.wakeAt(this.boundPlanner.plan(nowMs));
     this.creditQuestions?.answer(nowMs);
     const isFree = this.scheduler.isAnyFree;
     contents.balanceMemory(nowMs, isFree || this.waiters.hasGets, this.scheduler.count > 0);
     this.capacity.sample(nowMs, isFree);
     this.lastActiveMs = nowMs;
-    this.upkeep.setDeadline(nowMs, contents.timeMs);
+    this.timers.setDeadline(nowMs, contents.timeMs);
   }
 
   advance(monotonicMs: number): void {
     if (this.isDeleted || this.isOpening) return;
-    this.upkeep.advance(monotonicMs);
+    this.timers.advance(monotonicMs);
     this.lifetime.advance(monotonicMs, this.settings.expiresMs, this.definition.isAutoDelete);
     this.wake();
   }
@@ -452,15 +477,28 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   purge(sink: QueueReplySink, token: number): void {
     if (this.isGone(sink, token)) return;
     if (this.mustWait && this.askAgain(sink, token, () => this.purge(sink, token))) return;
-    if (this.returning.isBusy) this.returnSome(Number.POSITIVE_INFINITY);
+    if (this.released.isRequeuing) this.returnSome(Number.POSITIVE_INFINITY);
     this.dispatcher.dispatchAndExpire();
-    purge(this, sink, token, (ask) => this.askAgain(sink, token, ask));
+    this.answerPurge(this.contents.purge(), sink, token);
+  }
+
+  /**
+   * Answers after the commit of the last settle, also if nothing was removed: an earlier purge may still be on its way,
+   * or another node may lead the queue. A deletion that overtakes the commit makes the purge just as final.
+   */
+  private answerPurge(count: number, sink: QueueReplySink, token: number): void {
+    if (this.contents.isPurging && this.askAgain(sink, token, () => this.answerPurge(count, sink, token))) return;
+    const onQueueReply: QueueReplySink['onQueueReply'] = (_queue, _token, reply) => {
+      const isFinal = reply.type === 'stored' || reply.type === 'gone';
+      sink.onQueueReply(this, token, isFinal ? { type: 'purged', count } : reply);
+    };
+    this.barrier({ onQueueReply }, token);
   }
 
   remove(conditions: RemoveConditions, sink: QueueReplySink, token: number): void {
     if (this.isGone(sink, token)) return;
     if (this.mustWait && this.askAgain(sink, token, () => this.remove(conditions, sink, token))) return;
-    if (this.returning.isBusy) this.returnSome(Number.POSITIVE_INFINITY);
+    if (this.released.isRequeuing) this.returnSome(Number.POSITIVE_INFINITY);
     this.dispatcher.dispatchAndExpire();
     this.lifetime.remove(conditions, sink, token, this.scheduler.count > 0, this.contents.waitingCount);
   }
@@ -498,8 +536,8 @@ export class LocalQueue implements LiveQueue, ContentsOwner, LifetimeQueue, Upke
   }
 
   private isGone(sink: QueueReplySink, token: number): boolean {
-    if (this.isRetired) sink.onQueueReply(this, token, { type: 'moved' });
+    if (this.state === 'retired') sink.onQueueReply(this, token, { type: 'moved' });
     else if (this.isDeleted) sink.onQueueReply(this, token, { type: 'gone' });
-    return this.isRetired || this.isDeleted;
+    return this.state === 'retired' || this.isDeleted;
   }
 }

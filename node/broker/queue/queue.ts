@@ -3,7 +3,7 @@
  *
  * Implementations:
  *   LocalQueue      contains the messages of a classic or quorum queue, on the leader's node
- *   QueueClient     sends each call to the leader; there, ServedPeer makes the same call on the LocalQueue
+ *   QueueClient     sends each call to the leader; there, LeaderSidePeer makes the same call on the LocalQueue
  *   StreamClient    a stream, on every node. It reaches its StreamLeader directly or through a QueueClient
  *   UnusableQueue   refuses calls, because this release does not support the queue's type
  *
@@ -23,8 +23,8 @@ import type { Message } from '../../../proto/entry/message.ts';
 import type { CreditQuestion, Modification, ReleaseCause } from '../../../proto/peer/queue-frames.ts';
 import type { Refusal } from '../base/refusal.ts';
 import type { QueueCounters } from '../meters/queue-counters.ts';
-import type { AsideLimit } from './aside-budget.ts';
-import type { Behaviour } from './behaviour.ts';
+import type { AsideLimit } from './budgets/aside-budget.ts';
+import type { Behaviour } from './settings/behaviour.ts';
 import type { StreamConsumerStatus, StreamConsuming, StreamStatus } from './stream-types.ts';
 
 export type { CreditQuestion, Modification, ReleaseCause };
@@ -198,7 +198,7 @@ export interface QueueReplySink {
   /** True if the caller has lost its link and will ask again. Its waiting requests are then dropped. */
   readonly isAway?: boolean;
   /** True if no client waits for the answer. A barrier then does not end the delay of a replicated commit. */
-  readonly isPatient?: boolean;
+  readonly allowsDelay?: boolean;
   onQueueReply(queue: Queue, token: number, reply: QueueReply): void;
 }
 
@@ -368,6 +368,3 @@ export interface Queue {
   status(): QueueStatus;
   consumers(): readonly ConsumerStatus[];
 }
-
-/** The definition of the policy that applies, merged with the operator policy. Null if no policy applies. */
-export type EffectivePolicy = Readonly<Record<string, unknown>> | null;
