@@ -218,6 +218,12 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
     }
   }
 
+  /** Without a majority, the metadata cannot record that all members of a queue have ended. */
+  noteIfAway({ name, leader, replication }: QueueDefinition): void {
+    const members = this.nodes.filter(({ nodeId }) => (replication?.inSync ?? [leader]).includes(nodeId));
+    if (members.every((node) => this.brokerOf(node) === null)) this.ledger.awayAtMs.set(name, this.nowMs);
+  }
+
   /** Called when a queue's log becomes a replica's log. Its dead letters in transit are sent again. */
   private noteAdopted(name: string): void {
     this.tally('log from before the cluster adopted');

@@ -214,6 +214,7 @@ export class SimConsumer extends Taker implements ConsumerOwner {
     if (connection === null || this.consumer !== consumer) return;
     this.world.tally('consumer cancelled by the broker');
     if (!consumer.request.isCancelledOnFailover) this.world.tally('consumer lost its queue');
+    this.world.noteIfAway(consumer.queue.definition);
     if (!this.isStopped) connection.later(AGAIN_MS, () => this.begin(connection));
   }
 
