@@ -168,7 +168,7 @@ export class QueueCopy implements LeaderOutput {
         if (isMalformed) host.warnOfFrame(this, this.queue.leader, reason);
         host.wantJoin(this, true);
       },
-      onLoss: (cut, watermark) => host.warn(lossText(this.queue, watermark - cut)),
+      onLoss: (entryCount) => host.warn(lossText(this.queue, entryCount)),
       onDispute: () => host.disputes.add(this),
       wake: () => host.scheduler.wake(this),
     });
@@ -443,12 +443,10 @@ export class QueueCopy implements LeaderOutput {
   }
 }
 
-/** Only the number of lost operations is known. An operation is a message, a settle, or a chunk of a stream. */
-function lossText(queue: ReplicatedDefinition, operationCount: number): string {
-  const lost =
-    queue.type === 'stream'
-      ? `up to ${count(operationCount, 'chunk')} of confirmed messages`
-      : `up to ${count(operationCount, 'confirmed message')}`;
-  const repeats = queue.type === 'stream' ? '' : '; acknowledged messages may be delivered again';
-  return `${queueText(queue)} has lost ${lost} that this node had and the new leader does not have${repeats}`;
+function lossText(queue: ReplicatedDefinition, entryCount: number): string {
+  const source = 'that this node had and the new leader does not have';
+  if (queue.type === 'stream')
+    return `${queueText(queue)} has lost up to ${count(entryCount, 'chunk')} of confirmed messages ${source}`;
+  const lost = entryCount === 0 ? 'acknowledgements' : `up to ${count(entryCount, 'confirmed message')}`;
+  return `${queueText(queue)} has lost ${lost} ${source}; acknowledged messages may be delivered again`;
 }

@@ -176,6 +176,25 @@ test('a replica that is promoted although it was not in sync marks all its messa
   assert.deepEqual(await markedOf(life, 20), numbers(0, 20));
 });
 
+test('a former leader that deletes confirmed messages after such a promotion says how many', async () => {
+  const policy = { ...MIRRORS, 'ha-promote-on-failure': 'always', 'ha-min-in-sync': 1 };
+  const life = await Backlog.begin({ ...MIRRORED, policy }, 20);
+  const { leader, others, world } = life;
+  const inSync = (): readonly string[] => world.definitionOf('jobs')!.replication!.inSync;
+  for (const node of others) world.brokerOf(node)!.driver.stop();
+  life.publish(5);
+  await life.until(() => inSync().length === 1);
+  for (const node of life.nodes) node.kill(); // the leader has not stored its watermark yet
+  for (const node of others) world.start(node, life.nodes);
+  await life.until(() => others.includes(life.leader) && others.every((node) => world.brokerOf(node) !== null));
+  world.start(leader, life.nodes);
+  await life.until(() => inSync().includes(leader.nodeId));
+  const losses = world.texts.flatMap((text) => / has lost [^;]*/.exec(text) ?? []);
+  assert.deepEqual(losses, [
+    ' has lost up to 5 confirmed messages that this node had and the new leader does not have',
+  ]);
+});
+
 for (const event of [kill, handOver]) {
   test(`${event.name}: messages that expire under the next leader are not marked as dead letters`, async () => {
     const expiry = { 'dead-letter-exchange': '', 'dead-letter-routing-key': 'dead', 'message-ttl': 8000 };
