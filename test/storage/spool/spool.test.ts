@@ -355,7 +355,10 @@ describe('the spool', { skip: process.platform !== 'linux' && 'it needs the jour
       mock.restore();
       const isFinished = left >= 0;
       if (!isFinished) {
-        await assert.rejects(world.restart(), writeCount === 0 ? /counters of the stored backlogs/ : /repair .* was interrupted/);
+        await assert.rejects(
+          world.restart(),
+          writeCount === 0 ? /counters of the stored backlogs/ : /repair .* was interrupted/,
+        );
         await world.restart(true);
       }
       await world.restart();
