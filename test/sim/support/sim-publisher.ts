@@ -2,6 +2,7 @@
  * A program that publishes to queues of a simulated cluster and waits for confirms. When its node dies, it
  * connects to another one and publishes all unconfirmed messages again.
  */
+import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { Refusal } from '../../../node/broker/base/refusal.ts';
 import {
   type Publisher,
@@ -27,6 +28,7 @@ export interface ClientWorld {
   onPromise(part: SimConnection['part'], promise: Promise<unknown>): void;
   /** Above 1, most messages are transient. */
   readonly persistentOneIn: number;
+  noteIfAway(queue: QueueDefinition): void;
   tally(what: string): void;
   check(assertAll: () => void): void;
 }
