@@ -55,7 +55,7 @@ const CALM_SILENCE_MS = (REST_TICKS + 1) * TICK_MS;
 /** Number of remembered heartbeats, and of remembered `alive` messages. They cover a few seconds. */
 const REMEMBERED = 64;
 
-/** What is known about another node. All times here and in `Beat` are those of this node's monotonic clock. */
+/** What this node knows about another one. All times are read from this node's monotonic clock. */
 interface Peer extends NodeSigns {
   appliedIndex: number;
   aliveNumber: number;
@@ -66,6 +66,7 @@ interface Peer extends NodeSigns {
   repeat: Pick<HeartbeatFrame, 'number' | 'heardNumber' | 'firstSent'> | null;
 }
 
+/** A heartbeat. Its times are read from this node's monotonic clock. */
 interface Beat {
   readonly term: number;
   readonly number: number;

@@ -172,10 +172,9 @@ export class DeliveryBound {
   /**
    * Returns the position below which the messages of a lane may be handed out (rule 36).
    *
-   * The log does not record deliveries. A new leader marks as redelivered only what is below the last bound in its own
-   * log, so every delivered message must be below that bound. This leader cannot know which one that will be: the
-   * successor has the committed bound, and may have any number of the uncommitted ones. Therefore the lowest of them
-   * all applies.
+   * The log does not record deliveries. A new leader finds the last bound in its own log, and marks the messages below
+   * it as redelivered. So every delivered message must be below that bound. This leader cannot know which bound its
+   * successor will find: the committed one, or any of the uncommitted ones. Therefore the lowest of them applies.
    *
    * If a higher bound applied before its commit, a successor that lacks it would deliver a message a second time as
    * new. If a lower bound applied only after its commit, the same would happen with a successor that already has it.
