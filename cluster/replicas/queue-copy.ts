@@ -445,8 +445,10 @@ export class QueueCopy implements LeaderOutput {
 
 function lossText(queue: ReplicatedDefinition, entryCount: number): string {
   const source = 'that this node had and the new leader does not have';
-  if (queue.type === 'stream')
-    return `${queueText(queue)} has lost up to ${count(entryCount, 'chunk')} of confirmed messages ${source}`;
+  if (queue.type === 'stream') {
+    const chunks = entryCount === 0 ? 'changes' : `up to ${count(entryCount, 'chunk')} of confirmed messages`;
+    return `${queueText(queue)} has lost ${chunks} ${source}`;
+  }
   const lost = entryCount === 0 ? 'acknowledgements' : `up to ${count(entryCount, 'confirmed message')}`;
   return `${queueText(queue)} has lost ${lost} ${source}; acknowledged messages may be delivered again`;
 }
