@@ -206,7 +206,8 @@ test('of two nodes, either confirms within a second after the other has stopped,
   for (const index of [0, 1, 0]) {
     const [leaving, staying] = [life.nodes[index]!, life.nodes[1 - index]!];
     life.world.after(400, () => stop(life, leaving));
-    const gapMs = await longestGapMs(life, 3000, () => {
+    // A node that cannot give up its vote goes on running for 2 s. The pause would begin after that.
+    const gapMs = await longestGapMs(life, 4000, () => {
       life.publish(1, staying);
       return life.confirmedCount;
     });
