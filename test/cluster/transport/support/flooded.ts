@@ -14,13 +14,15 @@ const YOUNG_MEBIBYTES = 4;
 export interface FloodBounds {
   /** Largest increase of the resident memory. */
   readonly grownBytesMax: number;
-  readonly processorMsMax: number;
+  /** Processor time, as a multiple of that for the start of the server. A time in ms would depend on the machine. */
+  readonly startsMax: number;
 }
 
 export class Flooded {
   readonly port: number;
   private readonly child: ChildProcess;
   private readonly memory: ProcessMemory;
+  private startMs = 0;
 
   private constructor(port: number, child: ChildProcess, memory: ProcessMemory) {
     this.port = port;
@@ -41,7 +43,9 @@ export class Flooded {
       memory.stop();
       child.kill('SIGKILL');
     });
-    return new Flooded(port!, child, memory);
+    const flooded = new Flooded(port!, child, memory);
+    flooded.startMs = await flooded.processorMs();
+    return flooded;
   }
 
   /** Runs `flood`, and fails if the server uses more than the limits. */
@@ -52,7 +56,8 @@ export class Flooded {
     const processorMs = (await this.processorMs()) - before.processorMs;
     const grownBytes = this.memory.peakBytes - before.bytes;
     assert.ok(grownBytes < bounds.grownBytesMax, `${what}: ${mib(grownBytes)}`);
-    assert.ok(processorMs < bounds.processorMsMax, `${what}: ${processorMs} ms of processor time`);
+    const msMax = bounds.startsMax * this.startMs;
+    assert.ok(processorMs < msMax, `${what}: ${processorMs} ms of processor time, expected less than ${msMax}`);
   }
 
   private async processorMs(): Promise<number> {
