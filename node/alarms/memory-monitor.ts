@@ -4,7 +4,7 @@
  *
  * The alarm is cleared only well below the limit, so that it does not flap. Garbage must not raise or prolong an alarm.
  * However, a node with blocked publishers allocates so little that V8 does not start a collection. So the monitor
- * forces collections while the limit is exceeded, for at most a twentieth of the time.
+ * forces collections while the limit is exceeded, with about a twentieth of one processor.
  *
  * Caches must not raise an alarm either. They are emptied before each of these collections, and stay empty until memory
  * is below the limit and another collection is allowed.

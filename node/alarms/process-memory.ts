@@ -22,7 +22,10 @@ export interface MemoryReading {
 
 export interface MemoryReaders {
   read(): MemoryReading;
-  /** Collects garbage. Returns the duration in milliseconds, usually tens or more. */
+  /**
+   * Collects garbage. Returns the duration in milliseconds, usually tens or more. It is at most the processor time, so
+   * that a throttled or paused process does not postpone the next collection, which may end the alarm.
+   */
   collect(): number;
 }
 
@@ -79,9 +82,11 @@ export class SystemMemoryReaders implements MemoryReaders {
   collect(): number {
     this.collector ??= garbageCollector();
     const startedAtMs = performance.now();
+    const usedBefore = process.cpuUsage();
     this.collector.collectAll();
     this.last = null;
-    return performance.now() - startedAtMs;
+    const { user, system } = process.cpuUsage(usedBefore);
+    return Math.min(performance.now() - startedAtMs, (user + system) / 1000);
   }
 }
 

@@ -201,6 +201,13 @@ test('real readings are consistent with each other, and a collection returns its
   assert.ok(readers.collect() > 0);
 });
 
+test('a pause of the process during a collection does not delay the next collection', (t) => {
+  const pauseMs = 600_000;
+  let nowMs = 0;
+  t.mock.method(performance, 'now', () => (nowMs += pauseMs));
+  assert.ok(new SystemMemoryReaders(0).collect() < pauseMs);
+});
+
 test('a node that starts above the watermark starts blocked', () => {
   const { readings, alarms, monitor } = memoryWorld();
   readings.inUseBytes = 20_000;
