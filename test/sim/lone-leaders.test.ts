@@ -113,6 +113,20 @@ for (const nodeCount of [2, 3]) {
     }
   }
 
+  test(`${name}: without the mirror, a cancel through any node follows earlier messages within a second`, async () => {
+    const [life, leader, mirror] = await begin(nodeCount, 0);
+    const node = life.nodes[2] ?? leader;
+    const reader = life.reader(node).consume();
+    await life.world.live(500);
+    hangingDisk(life, mirror);
+    life.publish(1, leader);
+    await life.world.live(500);
+    life.publish(9, node);
+    reader.cancel();
+    await life.world.live(1000);
+    assert.deepEqual([reader.deliveries.length, reader.replies.at(-1)?.type], [10, 'cancelled']);
+  });
+
   test(`${name}: a mirror that was away marks all messages when it takes over`, async () => {
     const [life, leader, mirror] = await deliverAlone(nodeCount);
     leader.losePower();

@@ -290,7 +290,10 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
 
   cancel(holder: HolderId, sink: QueueReplySink, token: number): void {
     if (this.isGone(sink, token)) return;
-    if (this.mustWait && this.askAgain(sink, token, () => this.cancel(holder, sink, token), holder)) return;
+    // The consumer of a classic queue gets such messages soon, even if a mirror is away (rule 64).
+    const expectsMore = this.contents.canReleaseUncommitted && this.scheduler.get(holder)?.isFree === true;
+    const mustWait = this.mustWait || (expectsMore && this.followsUncommitted);
+    if (mustWait && this.askAgain(sink, token, () => this.cancel(holder, sink, token), holder)) return;
     this.dispatcher.dispatchAndExpire(); // messages published before the cancel are delivered first
     const consumer = this.scheduler.remove(holder);
     if (consumer !== null) {
@@ -321,7 +324,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
   get(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): void {
     if (this.isGone(sink, token)) return;
     // Even a slow commit is awaited, if the answer would otherwise be `empty`.
-    const mustWait = this.mustWait || (this.readyCount === 0 && !this.contents.isAllReady && !this.waiters.isAnswering);
+    const mustWait = this.mustWait || (this.readyCount === 0 && this.followsUncommitted);
     if (mustWait && this.askAgain(sink, token, () => this.get(holder, isAutoAck, sink, token), holder)) return;
     this.touch();
     if (this.waiters.hasGets || !this.tryGet(holder, isAutoAck, sink, token)) {
@@ -449,10 +452,15 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
 
   /**
    * True if a request must wait: during a deletion, and while earlier publishes are uncommitted, because the answer
-   * must include them.
+   * must include them. It does not wait for slow commits, because this node may be cut off from the replicas.
    */
   private get mustWait(): boolean {
     return this.lifetime.isEnding || (this.contents.isCommitting && !this.waiters.isAnswering);
+  }
+
+  /** True if a request that has not waited yet follows messages that need their commit, however slow that is. */
+  private get followsUncommitted(): boolean {
+    return !this.contents.isAllReady && !this.waiters.isAnswering;
   }
 
   /**
@@ -476,7 +484,8 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
 
   purge(sink: QueueReplySink, token: number): void {
     if (this.isGone(sink, token)) return;
-    if (this.mustWait && this.askAgain(sink, token, () => this.purge(sink, token))) return;
+    const mustWait = this.mustWait || this.followsUncommitted; // the answer needs a commit in any case
+    if (mustWait && this.askAgain(sink, token, () => this.purge(sink, token))) return;
     if (this.released.isRequeuing) this.returnSome(Number.POSITIVE_INFINITY);
     this.dispatcher.dispatchAndExpire();
     this.answerPurge(this.contents.purge(), sink, token);
@@ -500,7 +509,8 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     if (this.mustWait && this.askAgain(sink, token, () => this.remove(conditions, sink, token))) return;
     if (this.released.isRequeuing) this.returnSome(Number.POSITIVE_INFINITY);
     this.dispatcher.dispatchAndExpire();
-    this.lifetime.remove(conditions, sink, token, this.scheduler.count > 0, this.contents.waitingCount);
+    const count = this.contents.waitingCount + (this.contents.readyAfterCommit?.count ?? 0);
+    this.lifetime.remove(conditions, sink, token, this.scheduler.count > 0, count);
   }
 
   barrier(sink: QueueReplySink, token: number): void {

@@ -173,6 +173,43 @@ test('get, counts and purge on a quorum queue wait until earlier publishes are c
   assert.deepEqual(types().at(-1), '5 got');
 });
 
+for (const type of ['classic', 'quorum'] as const) {
+  test(`${type}: a purge removes an earlier publish whose commit is slow`, () => {
+    const { bench, log } = replicated({ definition: { type } });
+    log.isFlowing = false;
+    bench.publish('a');
+    bench.queue.purge(bench.replies, 1);
+    log.commit();
+    log.commit();
+    assert.deepEqual([bench.replies.replies.get(1), bench.queue.status().ready], [{ type: 'purged', count: 1 }, 0]);
+  });
+
+  test(`${type}: a deletion with if-empty is refused after a publish whose commit is slow`, () => {
+    const { bench, log } = replicated({ definition: { type } });
+    log.isFlowing = false;
+    bench.publish('a');
+    bench.queue.remove({ ifEmpty: true, ifUnused: false }, bench.replies, 1);
+    log.commit();
+    assert.deepEqual([bench.replies.replies.get(1)?.type, bench.queue.status().ready], ['refused', 1]);
+  });
+}
+
+test('a cancel waits for a slow commit only if its consumer has room for the message', () => {
+  const { bench, log } = replicated();
+  const { queue, replies } = bench;
+  const full = bench.subscribe({ prefetch: 1 });
+  bench.publish('a');
+  bench.turn();
+  const free = bench.subscribe();
+  log.isFlowing = false;
+  bench.publish('b');
+  queue.cancel(full.holder, replies, 101);
+  queue.cancel(free.holder, replies, 102);
+  assert.deepEqual([replies.replies.get(101)?.type, replies.replies.has(102)], ['cancelled', false]);
+  log.commit();
+  assert.deepEqual([free.consumer.bodies, replies.replies.get(102)?.type], [['b'], 'cancelled']);
+});
+
 test('a channel that is closed while its get waits for a commit gets nothing', () => {
   const { bench, log } = replicated({ definition: { type: 'quorum' } });
   bench.publish('a');
