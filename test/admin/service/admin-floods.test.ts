@@ -28,10 +28,10 @@ const skip = ProcessMemory.isMeasurable ? false : 'the memory of another process
 const CONNECTIONS = 12;
 const FRAME_HEADER_BYTES = 9;
 /**
- * Memory and processor time that one flood may cost. Typical values are 20 MiB, and about as much time as the start.
- * A service without limits would need more than 1 GiB, and 16 times that time.
+ * Memory and processor time that one flood may cost. Typical values are 20 MiB and 0.5 s. A service without limits
+ * would need more than 1 GiB and 8 s.
  */
-const bounds = { grownBytesMax: 40 * MIB, startsMax: 3 };
+const bounds = { grownBytesMax: 40 * MIB, processorMsMax: 1500 };
 
 const headersOf = (method: string, more: Readonly<Record<string, string>> = {}): Buffer =>
   callHeaders(`/warren.admin.v1.Admin/${method}`, more);

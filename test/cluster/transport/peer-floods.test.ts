@@ -33,7 +33,7 @@ const skip = ProcessMemory.isMeasurable ? false : 'the memory of another process
  */
 const CONNECTIONS = 12;
 /** Limits for all connections of one flood. They are far below the cost without any protection. */
-const bounds = { grownBytesMax: 30 * MIB, startsMax: 2 };
+const bounds = { grownBytesMax: 30 * MIB, processorMsMax: 800 };
 
 const callOf = (more: Readonly<Record<string, string>> = {}): Buffer =>
   http2Frame(Http2.headers, END_HEADERS, 1, callHeaders(undefined, more));

@@ -14,15 +14,13 @@ const YOUNG_MEBIBYTES = 4;
 export interface FloodBounds {
   /** Largest increase of the resident memory. */
   readonly grownBytesMax: number;
-  /** Processor time, as a multiple of that for the start of the server. A time in ms would depend on the machine. */
-  readonly startsMax: number;
+  readonly processorMsMax: number;
 }
 
 export class Flooded {
   readonly port: number;
   private readonly child: ChildProcess;
   private readonly memory: ProcessMemory;
-  private startMs = 0;
 
   private constructor(port: number, child: ChildProcess, memory: ProcessMemory) {
     this.port = port;
@@ -43,9 +41,7 @@ export class Flooded {
       memory.stop();
       child.kill('SIGKILL');
     });
-    const flooded = new Flooded(port!, child, memory);
-    flooded.startMs = await flooded.processorMs();
-    return flooded;
+    return new Flooded(port!, child, memory);
   }
 
   /** Runs `flood`, and fails if the server uses more than the limits. */
@@ -56,8 +52,7 @@ export class Flooded {
     const processorMs = (await this.processorMs()) - before.processorMs;
     const grownBytes = this.memory.peakBytes - before.bytes;
     assert.ok(grownBytes < bounds.grownBytesMax, `${what}: ${mib(grownBytes)}`);
-    const msMax = bounds.startsMax * this.startMs;
-    assert.ok(processorMs < msMax, `${what}: ${processorMs} ms of processor time, expected less than ${msMax}`);
+    assert.ok(processorMs < bounds.processorMsMax, `${what}: ${processorMs} ms of processor time`);
   }
 
   private async processorMs(): Promise<number> {
