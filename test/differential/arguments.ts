@@ -3,7 +3,7 @@
  */
 import fc, { type Arbitrary } from 'fast-check';
 import { type TableInput, type TableObject, typed } from '../support/raw-client/table.ts';
-import { withoutClassicLocator } from './exemptions.ts';
+import { withoutClassicLocator, withoutEndlessTimes } from './exemptions.ts';
 import { SHORT_TTL_MS } from './script.ts';
 import { anyField, EXCHANGE_NAMES, QUEUE_NAMES, weighted } from './values.ts';
 
@@ -92,7 +92,7 @@ export const oddArguments: Arbitrary<TableObject> = fc
     weighted([3, goodClassicArguments], [1, goodQuorumArguments]),
     fc.dictionary(fc.constantFrom(...KNOWN), oddValue, { minKeys: 1, maxKeys: 2, noNullPrototype: true }),
   )
-  .map(([good, odd]) => withoutClassicLocator({ ...good, ...odd }));
+  .map(([good, odd]) => withoutEndlessTimes(withoutClassicLocator({ ...good, ...odd })));
 
 export const exchangeArguments: Arbitrary<TableObject> = weighted<TableObject>(
   [10, fc.constant({})],
