@@ -55,8 +55,9 @@ import type {
 } from './raft-group-api.ts';
 import { RaftInputs, type RefusedProposal } from './raft-inputs.ts';
 import { type HardStateText, type Membership, type RaftLog, toStoredEntry } from './raft-log.ts';
+import { SlowSyncs } from './slow-syncs.ts';
 
-/** In ticks of 50 ms: a heartbeat every 100 ms, an election after 0.5 to 1 s of silence. */
+/** In ticks of 50 ms: a heartbeat every 100 ms, an election after 0.5 to 1 s of silence. See also `SlowSyncs`. */
 const HEARTBEAT_TICKS = 2;
 const ELECTION_TICKS = 10;
 /** Limits of one message to a peer, and of one round of committed entries. A larger entry is sent alone. */
@@ -80,6 +81,7 @@ export class RaftGroup implements Flushable {
   private readonly events: RaftGroupEvents;
   private readonly node: RawNode;
   private readonly inputs = new RaftInputs(ELECTION_TICKS);
+  private readonly slowSyncs: SlowSyncs;
   private readonly passedTicks: () => number;
   /** The ticks of the next call of `tick` that were applied already. */
   private earlyTicks = 0;
@@ -98,6 +100,7 @@ export class RaftGroup implements Flushable {
     this.events = options.events;
     this.passedTicks = options.passedTicks ?? (() => 0);
     this.node = createNode(options, portLogger(options.events));
+    this.slowSyncs = new SlowSyncs(this.node);
   }
 
   /** Starts at the end of this turn. A single voter becomes the leader with its first commit. */
@@ -184,7 +187,11 @@ export class RaftGroup implements Flushable {
 
   /** Applies the ticks that passed before an input, so that they do not count as silence after it. */
   private advanceTo(ticks: number): void {
-    for (; this.earlyTicks < ticks; this.earlyTicks++) this.inputs.addTick();
+    for (; this.earlyTicks < ticks; this.earlyTicks++) {
+      this.inputs.addTick();
+      if (this.isStopped || !this.slowSyncs.tick(this.inFlight !== null)) continue;
+      for (const message of this.slowSyncs.signsOfLife(this.log.membership.voters)) this.events.onMessage(message);
+    }
   }
 
   /**
@@ -206,6 +213,7 @@ export class RaftGroup implements Flushable {
       return false;
     }
     this.advanceTo(this.passedTicks());
+    this.slowSyncs.onMessage(message);
     if (!this.inputs.pushMessage(message)) return false;
     this.turn.markDirty(this);
     return true;
@@ -386,6 +394,7 @@ export class RaftGroup implements Flushable {
       const committed = this.committedOf(ready);
       this.node.advance(ready);
       this.inFlight = null;
+      this.slowSyncs.onSynced();
       if (committed.length > 0) this.events.onCommitted(committed);
       this.turn.markDirty(this); // processes waiting inputs, and the results of `advance`
     } catch (error) {

@@ -366,6 +366,7 @@ export const detailTests = [
   'sim/replaced-leaders',
   'sim/replica-moves',
   'sim/slow-leaders',
+  'sim/slow-majority',
   'sim/stored-returns',
   'sim/stream-groups',
   'sim/transient-queues',

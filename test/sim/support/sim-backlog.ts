@@ -80,7 +80,7 @@ export class Backlog {
   /** @param isLevel false for the faster store, which lacks the format of the database */
   constructor(nodeCount = 3, isLevel = true) {
     this.world = new BrokerWorld(1, { replicaLagMaxMs: 2000, tailBytesMax: 0, windowBytesMax: 1e6, isLevel });
-    this.nodes = ['a@h', 'b@h', 'c@h'].slice(0, nodeCount).map((name) => this.world.addNode(name));
+    this.nodes = ['a@h', 'b@h', 'c@h', 'd@h', 'e@h'].slice(0, nodeCount).map((name) => this.world.addNode(name));
   }
 
   /** @param count the number of confirmed messages, whose bodies are their numbers from 0 */

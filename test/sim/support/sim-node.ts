@@ -69,8 +69,9 @@ export class SimNode {
   timerCount = 0;
   isRunning = false;
   isPaused = false;
-  /** Duration of a sync, in milliseconds. */
+  /** A sync takes a random part of `diskDelayMs`, but at least `diskDelayMinMs`. */
   diskDelayMs = 1;
+  diskDelayMinMs = 0;
   /** The time at which the current operation of the disk ends, whatever `diskDelayMs` is now. */
   diskDoneAtMs = 0;
   /** How far the node's wall clock is ahead of the world's time. */
@@ -139,7 +140,7 @@ export class SimNode {
       disk,
       timers: { every: (intervalMs, run) => this.every(intervalMs, run, life) },
       diskSchedule: (run) => {
-        const delayMs = (this.diskDelayMs * (1 + this.random.below(100))) / 100;
+        const delayMs = Math.max(this.diskDelayMinMs, (this.diskDelayMs * (1 + this.random.below(100))) / 100);
         this.diskDoneAtMs = Math.max(this.diskDoneAtMs, this.events.nowMs + delayMs);
         this.post(delayMs, run, life);
       },
