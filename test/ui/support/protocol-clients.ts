@@ -83,7 +83,8 @@ export async function httpApplication(context: TestContext, nodes: readonly Loca
   await declareQueue(context, nodes[0]!, 'http');
   void failOver(context, nodes, async ({ ports }) => {
     const consumer = new ConsumeClient(ports.management, 'http');
-    const stream = await consumer.stream();
+    // Each round of acks waits for a commit. With the default prefetch, the publishers add more than it removes.
+    const stream = await consumer.stream({ prefetch: 1000 });
     try {
       for (;;) {
         const messages = [await stream.next(), ...stream.messages.splice(0)];
