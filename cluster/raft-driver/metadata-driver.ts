@@ -478,7 +478,7 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
   private tick(ticks = 1): void {
     this.group?.tick(ticks);
     this.watch.tick();
-    this.proposals.tick(this.applier.isBusy, !this.options.store.isWritable);
+    this.proposals.tick(this.applier.isBusy, !this.options.store.isWritable, this.group?.hasSlowSyncs === true);
     this.registration.tick();
   }
 

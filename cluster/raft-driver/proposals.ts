@@ -212,13 +212,14 @@ export class Proposals {
    * Advances the deadlines by one tick.
    * @param isHeldUp true while committed entries wait to be applied. Deadlines are suspended then, because the answers
    * will come
+   * @param hasSlowSyncs true while an election may be waiting for disks. Proposals then wait until their deadlines
    */
-  tick(isHeldUp: boolean, isDiskFull: boolean): void {
+  tick(isHeldUp: boolean, isDiskFull: boolean, hasSlowSyncs: boolean): void {
     this.ticks++;
     const why = this.route.whyNoMajority();
     this.minorityTicks = why === null ? 0 : this.minorityTicks + 1;
     if (why !== null && this.minorityTicks >= MAJORITY_GRACE_TICKS) this.refuseAll(why);
-    this.leaderlessTicks = this.leader === null ? this.leaderlessTicks + 1 : 0;
+    this.leaderlessTicks = this.leader === null && !hasSlowSyncs ? this.leaderlessTicks + 1 : 0;
     if (this.unsent.size > 0) this.tryUnsent();
     this.diskFullTicks = isDiskFull ? this.diskFullTicks + 1 : 0;
     if (this.diskFullTicks >= DISK_FULL_TICKS_MAX) this.refuseAll('the disk of the metadata log is full');

@@ -178,6 +178,11 @@ export class RaftGroup implements Flushable {
     return lead !== '' && electionElapsed + this.passedTicks() - this.earlyTicks <= ELECTION_TICKS / 2;
   }
 
+  /** Whether slow syncs explain that an election takes long. */
+  get hasSlowSyncs(): boolean {
+    return this.slowSyncs.isPatient;
+  }
+
   /** Advances raft's clock by the ticks since the last call. */
   tick(ticks = 1): void {
     this.advanceTo(ticks);

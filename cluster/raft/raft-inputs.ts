@@ -129,7 +129,7 @@ export class RaftInputs {
       const isMisdirected = message.type === MessageType.MsgProp && node.raft.state !== StateType.StateLeader;
       // An error means that the message was not used, for example because its sender is unknown. It counts as lost.
       if (!isMisdirected) node.step(message);
-      if (message.type === MessageType.MsgPreVote) this.preVote = message;
+      if (message.type === MessageType.MsgPreVote) this.onPreVote(node, message);
       count++;
       if (isSnapshot) break;
     }
@@ -137,6 +137,17 @@ export class RaftInputs {
     const wasSnapshot = count > 0 && this.messages[count - 1]!.type === MessageType.MsgSnap;
     this.messages.splice(0, count);
     return !isSnapshotNext && !wasSnapshot;
+  }
+
+  /**
+   * Two members that ask for pre-votes at once would both get them, and then split the votes. Slow syncs make that likely,
+   * because requests wait for them. So the member with the higher id gives up its attempt.
+   */
+  private onPreVote({ raft }: RawNode, request: Message): void {
+    this.preVote = request;
+    const { from, term, index, logTerm } = request;
+    const isRival = raft.state === StateType.StatePreCandidate && term === raft.term + 1;
+    if (isRival && from < raft.id && raft.raftLog.isUpToDate(index, logTerm)) raft.becomeFollower(raft.term, '');
   }
 
   /** Passes all proposals in one message. The port appends or drops them together. */

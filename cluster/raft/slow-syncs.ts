@@ -33,14 +33,20 @@ export class SlowSyncs {
     this.raft = raft;
   }
 
+  get isPatient(): boolean {
+    return this.patienceTicks > 0;
+  }
+
   /** Call it for each tick. Returns whether `signsOfLife` are due. */
   tick(isSyncing: boolean): boolean {
     const { raft } = this;
     if (isSyncing && ++this.syncTicks >= SLOW_TICKS) this.waitFor(PATIENCE_FACTOR * this.syncTicks);
-    if (this.patienceTicks === 0) return false;
+    if (!this.isPatient) return false;
     this.patienceTicks--;
-    // The negative time makes up for the ticks in `RaftInputs`. A member whose time-out has passed stays ready to vote.
-    if (raft.electionElapsed < raft.electionTimeout) raft.electionElapsed = -raft.electionTimeout;
+    // A member that has given up on its leader stays ready to vote, and repeats its request for pre-votes.
+    const hasGivenUp = raft.electionElapsed >= raft.electionTimeout || raft.state === StateType.StatePreCandidate;
+    // The negative time makes up for the ticks that wait in `RaftInputs`.
+    if (!hasGivenUp) raft.electionElapsed = -raft.electionTimeout;
     return isSyncing && this.syncTicks % SLOW_TICKS === 0 && this.syncTicks <= TICKS_MAX;
   }
 
@@ -59,7 +65,7 @@ export class SlowSyncs {
   onMessage({ type, term }: Message): void {
     if (term !== this.raft.term) return;
     if (type === MessageType.MsgHeartbeat) this.patienceTicks = 0;
-    if (type === MessageType.MsgHeartbeatResp && this.raft.lead === '') this.waitFor(SLOW_TICKS);
+    if (type === MessageType.MsgHeartbeatResp && this.raft.lead === '') this.waitFor(2 * SLOW_TICKS);
   }
 
   private waitFor(ticks: number): void {

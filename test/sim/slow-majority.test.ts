@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { CommandReply } from '../../cluster/metadata/commands.ts';
 import { policy } from '../cluster/builders.ts';
-import { Backlog, QUORUM } from './support/sim-backlog.ts';
+import { Backlog, MIRRORED, QUORUM } from './support/sim-backlog.ts';
 import type { SimNode } from './support/sim-node.ts';
 
 /** The size of the cluster, and its slow nodes. Node 0 is the controller, and leads the queue. */
@@ -75,6 +75,30 @@ for (const syncMs of [1200, 3600]) {
     }
     await life.start();
     assert.deepEqual((await life.read(life.nodes[0]!, 1)).bodies, ['0']);
+  });
+}
+
+test('a change waits for an election that takes many seconds', async () => {
+  const life = await Backlog.begin(QUORUM, 1, 3, false);
+  const { leader, others, world } = life;
+  others[1]!.diskDelayMinMs = 3000;
+  leader.kill();
+  await world.live(500);
+  await change(life, others[0]!, 29_000);
+});
+
+for (const killMs of [900, 1500, 2700]) {
+  test(`two members that are syncing need one election if the controller dies after ${killMs} ms`, async () => {
+    const life = await Backlog.begin(QUORUM, 1, 3, false);
+    const { leader, others, world } = life;
+    const term = termOf(life);
+    others[0]!.diskDelayMinMs = 600;
+    others[1]!.diskDelayMinMs = 500;
+    for (let ms = 0; ms < killMs; ms += 400) world.after(ms, () => world.setPolicy({ ...MIRRORED, name: `${ms}` }));
+    await world.live(killMs);
+    leader.kill();
+    await life.until(() => others.includes(life.leader));
+    assert.equal(termOf(life), term + 1);
   });
 }
 
