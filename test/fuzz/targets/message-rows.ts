@@ -151,7 +151,7 @@ function saidDamage(events: Events, acceptDamage: boolean): null {
   const [error] = events.fatal;
   assert.ok(!acceptDamage, `the store reported a fault although damage was accepted: ${error?.message}`);
   assert.ok(
-    error !== undefined && /gone|damaged|entry|record/.test(error.message),
+    error !== undefined && /are missing|damaged|entry|record/.test(error.message),
     `expected a fault that names the damage, got: ${error?.stack}`,
   );
   return null;
