@@ -93,6 +93,12 @@ export class PublishFlow implements WatchedQueue, Flushable {
     return true;
   }
 
+  /** Call it just before a kept publish is sent. Returns false if other queues must catch up first. */
+  takeTurn(): boolean {
+    const hasAnswered = !this.isStalled || this.publishes.oldestSequence !== this.checkedSequence;
+    return hasAnswered || this.node.admit(this, this.publishes.firstBatchBytes);
+  }
+
   /** The next check looks for its publishes, so that thousands of clients that close together cause only one search. */
   onSinkClosed(): void {
     this.hasClosedSink = true;

@@ -283,7 +283,7 @@ export class QueueClient implements LiveQueue, FlowOwner {
   sendKept(): void {
     while (this.publishes.hasUnsent) {
       const path = this.pathFor(this.publishes.nextUnsent?.bodyBytes ?? 0);
-      if (path === null || !this.canSend(path)) return;
+      if (path === null || !this.canSend(path) || !this.flow.takeTurn()) return;
       this.publishes.sendNext(path.requests);
     }
   }

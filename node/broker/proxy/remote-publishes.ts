@@ -90,6 +90,11 @@ export class RemotePublishes {
     return this.unsentSequence < this.nextSequence;
   }
 
+  /** The unsent bytes that fit into the window. 0 while a publish that was sent is unanswered. */
+  get firstBatchBytes(): number {
+    return this.unsentSequence > this.firstSequence ? 0 : Math.min(this.unsentBytes, PENDING_BYTES_MAX);
+  }
+
   /** The message that `sendNext` sends. */
   get nextUnsent(): Message | null {
     return this.unanswered(this.unsentSequence);

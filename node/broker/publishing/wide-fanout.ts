@@ -36,6 +36,7 @@ const CHECK_MS = 2;
 const WITHHELD_BYTES_MIN = 4096;
 const WITHHELD_MS_MAX = 5000;
 const WITHHELD_CHECK_MS = 20;
+const RETURNED_CHECK_MS = 200;
 
 export function isWide(queueCount: number, message: Message): boolean {
   return queueCount > AT_ONCE_COUNT_MAX || queueCount * workOf(message) > AT_ONCE_BYTES_MAX;
@@ -93,6 +94,7 @@ export class WideFanout implements Flushable, DeadlineItem {
   private readonly publishers = new RingQueue<WaitingTargets>();
   private unanswered: Unanswered[] = [];
   private unansweredBytes = 0;
+  private returnedCheckAtMs = 0;
 
   constructor(clock: Clock, turn: TurnQueue, deadlines: Deadlines) {
     this.clock = clock;
@@ -122,6 +124,7 @@ export class WideFanout implements Flushable, DeadlineItem {
   flush(): void {
     const nowMs = this.clock.monotonicMs();
     this.forgetAnswered(nowMs);
+    if (nowMs >= this.returnedCheckAtMs) this.noteReturned(nowMs);
     const isFull = this.unansweredBytes >= UNANSWERED_BYTES_MAX;
     let done = 0;
     for (let left = isFull ? 0 : this.publishers.length; left > 0 && done < TURN_BYTES; left--) {
@@ -157,6 +160,18 @@ export class WideFanout implements Flushable, DeadlineItem {
     else for (const resolve of waiting.onEmpty.splice(0)) resolve();
     waiting.writer.onSliceGiven();
     return done;
+  }
+
+  /** Ends the waits of queues whose node is back before their turn. Two short silences would otherwise seem one long one. */
+  private noteReturned(nowMs: number): void {
+    this.returnedCheckAtMs = nowMs + RETURNED_CHECK_MS;
+    for (let i = 0; i < this.publishers.length; i++) {
+      const { targets } = this.publishers.at(i);
+      for (let k = 0; k < targets.length; k++) {
+        const target = targets.at(k);
+        if (target.withheldUntilMs > 0 && target.destination.queue.waitsForNodes !== true) target.withheldUntilMs = 0;
+      }
+    }
   }
 
   private forgetAnswered(nowMs: number): void {

@@ -108,6 +108,32 @@ test('after a broken link, the queues of that node get their large copies a few 
   assert.deepEqual([total(queues), sink.done], [COUNT, [[1, true]]]);
 });
 
+test('also after a long silence, the queues of that node get their large copies a few at a time', async () => {
+  const { two, queues, sink, send, run } = await scene();
+  two.cut();
+  send('large'.padEnd(200_000));
+  for (let i = 0; i < 70; i++) run();
+  two.connect();
+  const far = queues.filter((_, i) => i % 2 === 1);
+  for (let i = 0; i < 50 && total(far) === 0; i++) two.pass(2);
+  assert.ok(total(far) > 0 && total(far) < 100, `${total(far)} queues have it`);
+  for (let i = 0; i < 20; i++) run();
+  assert.deepEqual([total(queues), sink.done], [COUNT, [[1, true]]]);
+});
+
+test('two short silences of a node do not count as one long silence', async () => {
+  const { two, publisher, send, run } = await scene();
+  two.cut();
+  send('large'.padEnd(200_000));
+  run();
+  two.connect();
+  two.settle();
+  two.pass(6000); // one step, in which only some queues get their copies
+  two.cut();
+  run();
+  assert.notEqual(publisher.whenGiven!(), null);
+});
+
 test('a request waits only five seconds for the large copies of a silent node, and not again', async () => {
   const { two, publisher, send, run } = await scene();
   two.cut();
