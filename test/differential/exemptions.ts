@@ -48,7 +48,9 @@ export function withSettledRoutes(script: Script): Script {
     if (step.kind !== 'method') return step;
     if (step.name === 'tx.select') transactional.add(key);
     if (!/declare|bind|delete/.test(step.name)) return step;
-    const commits = [...uncommitted.values()].map(commitAt);
+    const commits = [...uncommitted.values()].map(
+      (at): Step => ({ kind: 'method', at, name: 'tx.commit', fields: {} }),
+    );
     uncommitted.clear();
     return [...commits, step];
   });
@@ -72,31 +74,6 @@ export function withoutReturnOrder(script: Script): Script {
   return script.map((step) =>
     step.kind === 'publish' && isShared(step.routingKey) ? { ...step, bodyBytes: 0, properties: {} } : step,
   );
-}
-
-/**
- * Separates the requeues and the publishes of a transaction by a commit, if there is a consumer. RabbitMQ delivers the new
- * messages first, Warren those that have returned.
- */
-export function withSeparateRequeues(script: Script): Script {
-  if (!script.some((step) => step.kind === 'method' && step.name === 'basic.consume')) return script;
-  /** For each channel with a transaction: which of the two it has. */
-  const uncommitted = new Map<string, Step['kind'] | null>();
-  return script.flatMap((step): Step | Step[] => {
-    if (!('at' in step)) return step;
-    const key = JSON.stringify(step.at);
-    const before = uncommitted.get(key);
-    const beginsAnew = before === undefined ? /tx.select/ : /tx.(commit|rollback)/;
-    if (step.kind === 'method' && beginsAnew.test(step.name)) uncommitted.set(key, null);
-    const isRequeue = step.kind === 'settle' && step.method !== 'basic.ack' && step.requeue;
-    if (before === undefined || !(isRequeue || step.kind === 'publish')) return step;
-    uncommitted.set(key, step.kind);
-    return before === null || before === step.kind ? step : [commitAt(step.at), step];
-  });
-}
-
-function commitAt(at: Place): Step {
-  return { kind: 'method', at, name: 'tx.commit', fields: {} };
 }
 
 /** RabbitMQ refuses times of more than ten years. Released versions of Warren accept them. */
