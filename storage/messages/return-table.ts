@@ -44,6 +44,20 @@ export class ReturnTable {
     for (let at = 0; at < rows.length; at += RETURN_ROW_LENGTH) this.put(returnRowAt(rows, at));
   }
 
+  /** Replaces the rows up to `last`. A replica that returns has most of them, and equal pages are not written again. */
+  replaceUpTo(last: number, rows: readonly number[]): void {
+    const equalPages = new Set<number>();
+    const differing: number[][] = [];
+    for (let from = 0, until = 0; from < rows.length; from = until) {
+      const page = pageOf(rows[from]!);
+      while (until < rows.length && pageOf(rows[until]!) === page) until += RETURN_ROW_LENGTH;
+      if (isEqual(this.pages.get(page), rows, from, until)) equalPages.add(page);
+      else differing.push(rows.slice(from, until));
+    }
+    for (const page of this.pages.keys()) if (!equalPages.has(page)) this.dropIn(page, 0, last);
+    for (const part of differing) this.putAll(part);
+  }
+
   /** Drops the rows from `first` to `last`, except those that `isKept` accepts. Returns whether it has dropped any. */
   drop(first: number, last: number, isKept?: (position: number) => boolean): boolean {
     const { size, pages } = this;
@@ -58,23 +72,28 @@ export class ReturnTable {
   private dropIn(page: number, first: number, last: number, isKept?: (position: number) => boolean): void {
     const rows = this.pages.get(page);
     if (rows === undefined) return;
-    for (let at = indexOf(rows, last + 1) - RETURN_ROW_LENGTH; at >= 0 && rows[at]! >= first; at -= RETURN_ROW_LENGTH) {
-      if (isKept?.(rows[at]!) === true) continue;
-      rows.splice(at, RETURN_ROW_LENGTH);
-      this.size--;
-      this.changed(page);
+    const end = indexOf(rows, last + 1);
+    let keptEnd = indexOf(rows, first);
+    for (let at = keptEnd; isKept !== undefined && at < end; at += RETURN_ROW_LENGTH) {
+      if (isKept(rows[at]!)) for (let i = 0; i < RETURN_ROW_LENGTH; i++) rows[keptEnd++] = rows[at + i]!;
     }
+    if (keptEnd >= end) return;
+    rows.splice(keptEnd, end - keptEnd);
+    this.size -= (end - keptEnd) / RETURN_ROW_LENGTH;
+    this.changed(page);
     if (rows.length === 0) this.pages.delete(page);
   }
 
   /** Returns the rows up to a position, one after the other and in order. */
   upTo(last: number): number[] {
-    const all: number[] = [];
+    const all = new Array<number>(this.size * RETURN_ROW_LENGTH);
+    let length = 0;
     for (const page of Float64Array.from(this.pages.keys()).sort()) {
       const rows = this.pages.get(page)!;
       const end = indexOf(rows, last + 1);
-      for (let at = 0; at < end; at++) all.push(rows[at]!);
+      for (let at = 0; at < end; at++) all[length++] = rows[at]!;
     }
+    all.length = length;
     return all;
   }
 }
@@ -86,6 +105,12 @@ export function delayedPart(rows: readonly number[]): { readonly delayedBelow?: 
     if (dueAtMs !== 0) return { delayedBelow: position + 1 };
   }
   return {};
+}
+
+function isEqual(page: readonly number[] | undefined, rows: readonly number[], from: number, until: number): boolean {
+  if (page?.length !== until - from) return false;
+  for (let at = from; at < until; at++) if (page[at - from] !== rows[at]) return false;
+  return true;
 }
 
 function pageOf(position: number): number {

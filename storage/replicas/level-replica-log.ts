@@ -291,8 +291,8 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
     const lossy = PositionSet.union([...transient, this.lossy.cursor(until + 1)]);
     this.lossy.clear();
     this.lossy.takeAll(lossy);
-    this.tables.returns?.drop(0, until);
-    if (counts.length > 0) this.tables.openReturns().putAll(counts);
+    if (counts.length > 0) this.tables.openReturns();
+    this.tables.returns?.replaceUpTo(until, counts);
     this.history = [...sync.history];
     for (const publisherId of [...this.tables.publisherIds])
       this.tables.putRow({ publisherId, sequence: -1, position: -1 });

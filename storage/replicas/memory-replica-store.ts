@@ -201,8 +201,7 @@ class MemoryReplicaLog implements ReplicaLog {
       for (let i = 0; i < settled.rangeCount; i++) list.settle(settled.first(i), settled.last(i));
     }
     this.holes.remove(0, until);
-    this.returns.drop(0, until);
-    this.returns.putAll(counts);
+    this.returns.replaceUpTo(until, counts);
     this.last = Math.max(this.last, until);
     this.wanted = wanted.copy();
     this.stores();

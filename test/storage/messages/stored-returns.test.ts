@@ -1,6 +1,7 @@
 /** The counts and due times of returned messages in the log of a queue without replicas, and their table. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import fc from 'fast-check';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { returnRowOf } from '../../../proto/entry/return-row.ts';
 import { DamageError } from '../../../storage/database/key-value.ts';
@@ -246,4 +247,43 @@ test('a full table updates its rows, and takes a new one when there is room', ()
   table.drop(0, 0);
   table.put([RETURN_ROWS_MAX, 1, 0, 0]);
   assert.deepEqual(table.get(RETURN_ROWS_MAX), [RETURN_ROWS_MAX, 1, 0, 0]);
+});
+
+class WatchedTable extends ReturnTable {
+  readonly changedPages = new Set<number>();
+
+  protected override changed(page: number): void {
+    this.changedPages.add(page);
+  }
+}
+
+test('a synchronisation changes only the pages that differ from those of the leader', () => {
+  const rowsOf = (counts: number[]) =>
+    counts.flatMap((count, page) => (count === 0 ? [] : [page * RETURN_PAGE_POSITIONS, count, 0, DUE_MS]));
+  const table = new WatchedTable();
+  table.putAll(rowsOf([1, 1, 1, 0, 1, 1]));
+  table.changedPages.clear();
+  table.replaceUpTo(4 * RETURN_PAGE_POSITIONS, rowsOf([1, 2, 0, 1, 1]));
+  assert.deepEqual(table.upTo(Infinity), rowsOf([1, 2, 0, 1, 1, 1]));
+  assert.deepEqual(table.changedPages, new Set([1, 2, 3]));
+});
+
+test('a table drops and replaces rows as a plain list does', () => {
+  const position = fc.nat(3 * RETURN_PAGE_POSITIONS);
+  const positions = fc.uniqueArray(position, { maxLength: 20, size: 'max' });
+  const rowsOf = (all: number[]) => all.toSorted((a, b) => a - b).flatMap((at) => [at, at + 1, at + 2, DUE_MS]);
+  const isOdd = (at: number) => at % 2 === 1;
+  const property = fc.property(positions, positions, position, position, (own, added, first, last) => {
+    const table = new ReturnTable();
+    const check = (expected: number[]) =>
+      assert.deepEqual([table.size, table.upTo(Infinity)], [expected.length, rowsOf(expected)]);
+    table.putAll(rowsOf(own));
+    table.drop(first, last, isOdd);
+    check(own.filter((at) => at < first || at > last || isOdd(at)));
+    const leaders = [...new Set([...own.slice(1), ...added])].filter((at) => at <= last);
+    table.replaceUpTo(last, rowsOf(leaders));
+    check([...leaders, ...own.filter((at) => at > last)]);
+    assert.deepEqual(table.upTo(last), rowsOf(leaders));
+  });
+  fc.assert(property, { seed: 1, numRuns: 1000 });
 });
