@@ -22,6 +22,8 @@ const NO_MESSAGES: null[] = new Array<null>(1).fill(null);
 const NO_SLOTS_MASK = -1;
 /** Number of answers for a publish to one queue: the queue's answer, and the extra one of `QueueWriter.write`. */
 const PLAIN_ANSWERS = 2;
+/** A new peak above this number is no sign of a waiting publisher. Each message of a large transaction sets one. */
+const NEW_PEAK_MAX = 1024;
 
 export class ConfirmTracker {
   private tokens = NO_TOKENS;
@@ -39,6 +41,7 @@ export class ConfirmTracker {
   private most = 0;
   /** Peak of the previous burst, or of the current one if that is higher. */
   private usualMost = 1;
+  private isNewPeak = false;
   private liveBytes = 0;
   /** The memory of pending transient messages. A message counts once for each missing answer beyond `PLAIN_ANSWERS`. */
   fanOutBytes = 0;
@@ -53,7 +56,7 @@ export class ConfirmTracker {
    * for an answer.
    */
   get isAtMost(): boolean {
-    return this.live === this.usualMost;
+    return this.live === this.usualMost && !(this.isNewPeak && this.live > NEW_PEAK_MAX);
   }
 
   get oldestToken(): number | null {
@@ -78,7 +81,8 @@ export class ConfirmTracker {
     this.lastToken = token;
     this.live++;
     if (this.live > this.most) this.most = this.live;
-    if (this.live > this.usualMost) this.usualMost = this.live;
+    this.isNewPeak = this.live > this.usualMost;
+    if (this.isNewPeak) this.usualMost = this.live;
     this.liveBytes += message.memoryBytes;
     if (answers > PLAIN_ANSWERS) this.countCopies(slot, answers - PLAIN_ANSWERS);
   }

@@ -96,4 +96,8 @@ test('the tracker learns the number of unconfirmed messages at which a publisher
 
   answer(5);
   assert.deepEqual(publish(3), [], 'who goes on without answers has not stopped');
+  answer(tracker.count);
+  assert.equal(publish(5000).at(-1), 1024, 'a large burst does not ask for a commit after each message');
+  answer(5000);
+  assert.deepEqual(publish(5000), [5000]);
 });
