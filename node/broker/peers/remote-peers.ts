@@ -63,6 +63,8 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   private readonly queues = new Map<number, QueueClient>();
   private readonly holders = new Map<HolderId, QueueClient>();
   private readonly askers = new Map<number, { readonly queue: QueueClient | null; readonly asker: RemoteAsker }>();
+  /** The keys of `askers` by queue, because thousands of queues with a request each can move at once. */
+  private readonly requests = new Map<QueueClient | null, Set<number>>();
   /** Queues whose `lead` request must be repeated. Null stands for the request of `askWhetherItServes`. */
   private readonly again = new Set<QueueClient | null>();
   private lastRequest = 0;
@@ -116,6 +118,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
     this.isServing = false;
     const askers = [...this.askers.values()];
     this.askers.clear();
+    this.requests.clear();
     for (const queue of this.queues.values()) queue.onLinkDown();
     for (const { asker } of askers) asker.onAnswer({ type: 'moved' });
   }
@@ -131,15 +134,12 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   ask(queue: QueueClient | null, asker: RemoteAsker): number {
     const request = ++this.lastRequest;
     this.askers.set(request, { queue, asker });
+    this.requests.set(queue, (this.requests.get(queue) ?? new Set<number>()).add(request));
     return request;
   }
 
   endAsks(queue: QueueClient): void {
-    for (const [request, asked] of this.askers) {
-      if (asked.queue !== queue) continue;
-      this.askers.delete(request);
-      asked.asker.onAnswer({ type: 'moved' });
-    }
+    for (const request of this.requests.get(queue) ?? []) this.answer(request, { type: 'moved' });
   }
 
   askAgain(queue: QueueClient | null): void {
@@ -193,8 +193,12 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
 
   private answer(request: number, reply: QueueReply): void {
     const asked = this.askers.get(request);
+    if (asked === undefined) return;
+    const requests = this.requests.get(asked.queue)!;
     this.askers.delete(request);
-    asked?.asker.onAnswer(reply);
+    requests.delete(request);
+    if (requests.size === 0) this.requests.delete(asked.queue);
+    asked.asker.onAnswer(reply);
   }
 
   onFlow(queueId: number, isOpen: boolean): void {
