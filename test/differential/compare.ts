@@ -70,7 +70,8 @@ export class Comparison {
         lines.push(...(warren[step] ?? []).map((line) => `     ${line}`));
         continue;
       }
-      const same = new Set((warren[step] ?? []).filter((line) => rabbit[step]?.includes(line)));
+      const countIn = (outcome: Outcome, line: string) => outcome[step]?.filter((other) => other === line).length;
+      const same = new Set(warren[step]?.filter((line) => countIn(warren, line) === countIn(rabbit, line)));
       lines.push(...[...same].map((line) => `     ${line}`));
       lines.push(...(rabbit[step] ?? []).filter((line) => !same.has(line)).map((line) => `  R  ${line}`));
       lines.push(...(warren[step] ?? []).filter((line) => !same.has(line)).map((line) => `  W  ${line}`));
