@@ -216,3 +216,18 @@ describe('expiry and limits', { concurrency: true }, () => {
     assert.deepEqual(await channel.drain(dead), ['a', 'b', 'c']);
   });
 });
+
+test('[112] a commit that requeues and publishes delivers both: Warren the older one first, RabbitMQ the newer', async (t) => {
+  const channel = await broker.channel(t);
+  const queue = await channel.declareQueue();
+  channel.publishTo(queue, 'old');
+  await channel.call('tx.select');
+  await channel.consume(queue);
+  channel.reject((await channel.nextDelivery()).deliveryTag, { requeue: true });
+  channel.publishTo(queue, 'new');
+  channel.send('tx.commit');
+  const methods = [];
+  while (methods.length < 3) methods.push(await channel.connection.next(channel.number));
+  const bodies = methods.filter(({ name }) => name !== 'tx.commit-ok').map(({ body }) => body);
+  assert.deepEqual(bodies, broker.kind === 'rabbit' ? ['new', 'old'] : ['old', 'new']);
+});
