@@ -59,7 +59,7 @@ export class HttpListener {
   close(): void {
     this.listener?.close();
     for (const connection of this.connections.values()) connection.giveUp();
-    while (this.context.handshakes.count > 0) this.context.handshakes.giveUpOldest();
+    this.context.handshakes.giveUpAll();
   }
 
   private serve(accepted: Accepted): void {

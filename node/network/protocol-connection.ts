@@ -87,8 +87,8 @@ export abstract class ProtocolConnection implements InputOwner, OutboxOwner, Pen
     if (this.isEnded) this.timer?.cancel();
   }
 
-  giveUp(): void {
-    this.drop('its place was needed while it had not logged in');
+  giveUp(reason: string): void {
+    this.drop(reason);
   }
 
   /**

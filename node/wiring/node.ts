@@ -109,6 +109,7 @@ async function start(options: NodeOptions, stops: Stops): Promise<RunningNode> {
 async function openPorts(node: NodeParts & PortParts, pluginHost: PluginHost, stops: Stops): Promise<void> {
   const { frontEnds, log } = node;
   stops.add(() => node.broker.windDown.run(() => frontEnds.closeConnections()));
+  stops.add(() => frontEnds.context.handshakes.giveUpAll());
   const faults = await openAmqpPorts(node, stops);
   await stops.own(pluginHost.ports).start();
   if (![...frontEnds.ports].some((port) => port.setListening !== undefined)) {

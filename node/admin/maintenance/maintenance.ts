@@ -89,6 +89,7 @@ export class Maintenance {
     this.refuseIfLeaving();
     await propose(metadata, { type: 'drain-node', nodeId, incarnation, isLeaving: false });
     await this.listen(false);
+    this.parts.frontEnds.context.handshakes.giveUpAll();
     await broker.windDown.run(async () => {
       for await (const batch of new Slices().batches([...broker.connections.all()])) {
         for (const connection of batch) connection.close('Node was put into maintenance mode');

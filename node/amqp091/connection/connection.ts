@@ -336,8 +336,8 @@ export class Connection implements ChannelHost, SocketListener, ClientConnection
     this.lifecycle.onChannelIdle();
   }
 
-  giveUp(): void {
-    this.drop('its place was needed while it had not logged in');
+  giveUp(reason: string): void {
+    this.drop(reason);
   }
 
   /** Releases everything that the connection holds in the broker. Further calls do nothing. */

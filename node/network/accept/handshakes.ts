@@ -6,8 +6,8 @@
 import { ChurnSet } from '../../../proto/base/churn-set.ts';
 
 export interface PendingHandshake {
-  /** Closes the socket to make room for a new connection. */
-  giveUp(): void;
+  /** Closes the socket. @param reason for the log */
+  giveUp(reason: string): void;
 }
 
 export const HANDSHAKES_MAX = 4096;
@@ -45,11 +45,16 @@ export class Handshakes {
     if (this.pending.size <= this.max / 2) this.isCrowded = false;
   }
 
+  /** Call it after the ports were closed. A client could otherwise log in after all others have been sent away. */
+  giveUpAll(): void {
+    while (this.count > 0) this.giveUpOldest('its port was closed');
+  }
+
   /** Closes the oldest connection. Returns false if there is none. */
-  giveUpOldest(): boolean {
+  giveUpOldest(cause = 'its place was needed'): boolean {
     for (const oldest of this.pending) {
       this.pending.delete(oldest);
-      oldest.giveUp();
+      oldest.giveUp(`${cause} while it had not logged in`);
       return true;
     }
     return false;

@@ -150,10 +150,10 @@ export class PluginConnection implements PendingHandshake {
     this.setTimer(LINGER_MS, () => this.socket.destroy());
   }
 
-  giveUp(): void {
+  giveUp(reason: string): void {
     this.socket.destroy();
     this.leave();
-    this.close('its place was needed while it had not logged in');
+    this.close(reason);
   }
 
   private onClosed(served: Promise<void>): void {
