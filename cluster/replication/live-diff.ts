@@ -45,11 +45,11 @@ export class LiveDiff {
       this.wanted.clear();
       this.plan = replica.log.planSync?.() ?? null;
     }
-    this.plan?.advance(live, Math.min(until, cut));
     const own = replica.log.live(Math.min(until, cut), null, this.from);
     own.removeAll(replica.holes);
     if (replica.wanted !== null) own.removeAll(replica.wanted);
     this.wanted.takeAll(PositionSet.difference(live.cursor(this.from, until), own));
+    this.plan?.advance(live, this.wanted, Math.min(until, cut));
     this.from = until + 1;
   }
 }

@@ -28,6 +28,16 @@ export class VarintWriter {
     this.byte(value);
   }
 
+  /** Writes the distance of each number from the one before. Small ones need no call, because there can be millions. */
+  differences(before: number, numbers: readonly number[]): void {
+    for (let i = 0; i < numbers.length; i++) {
+      const difference = numbers[i]! - before;
+      if (difference < 128 && this.at < this.bytes.length) this.bytes[this.at++] = difference;
+      else this.number(difference);
+      before += difference;
+    }
+  }
+
   get length(): number {
     return this.at;
   }

@@ -58,11 +58,7 @@ export class RangePages extends PositionSet {
     const start = page * PAGE_POSITIONS;
     const numbers = this.toRanges(this.indexOfPage(page), this.indexOfPage(page + 1));
     writer.start();
-    let before = start;
-    for (let i = 0; i < numbers.length; i++) {
-      writer.number(numbers[i]! - before);
-      before = numbers[i]!;
-    }
+    writer.differences(start, numbers);
     return numbers.length > 0;
   }
 

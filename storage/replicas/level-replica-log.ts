@@ -284,9 +284,8 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
   startSync(sync: SyncStart): void {
     const { position: until, live, wanted, counts } = sync;
     const plan = sync.plan ?? new LevelSyncPlan(this.chains);
-    plan.advance(live, until);
+    plan.advance(live, wanted, until);
     plan.apply();
-    for (const chain of this.chains) chain.settleAll(PositionSet.intersection(chain.live(0, until), wanted));
     const transient = this.chains.filter((chain) => !chain.isPersistent).map((chain) => chain.live(0, until));
     const lossy = PositionSet.union([...transient, this.lossy.cursor(until + 1)]);
     this.lossy.clear();

@@ -28,10 +28,11 @@ export class LevelSyncPlan implements SyncPlan {
     this.plans = chains.map((chain) => ({ chain, dropped: new PositionSet(), settled: new PositionSet(), next: 0 }));
   }
 
-  advance(live: PositionSet, until: number): void {
+  advance(live: PositionSet, wanted: PositionSet, until: number): void {
+    const kept = PositionSet.difference(live.cursor(this.from, until), wanted);
     for (const plan of this.plans) {
       const { chain, dropped, settled, next } = plan;
-      dropped.takeAll(PositionSet.difference(chain.live(this.from, until), live));
+      dropped.takeAll(PositionSet.difference(chain.live(this.from, until), kept));
       if (dropped.rangeCount <= FEW_RANGES_MAX) continue;
       settled.takeAll(PositionSet.union([chain.settled.cursor(next, until), dropped.cursor(next, until)]));
       plan.next = until + 1;

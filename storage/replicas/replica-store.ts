@@ -245,8 +245,8 @@ export interface ReplicaStore {
 
 /** Prepares the deletions of a diff sync, without changing the log. The planned positions must not change meanwhile. */
 export interface SyncPlan {
-  /** @param live the leader's live positions, complete up to `until`, which must not fall from call to call */
-  advance(live: PositionSet, until: number): void;
+  /** `live` and `wanted` are those of `SyncStart`, complete up to `until`, which must not fall from call to call. */
+  advance(live: PositionSet, wanted: PositionSet, until: number): void;
   /** Only the log calls it, in `startSync`. */
   apply(): void;
 }

@@ -212,7 +212,7 @@ test('a message that is found damaged between two frames of the answer is fetche
   assert.deepEqual(diff.wanted.toRanges(), [2, 2, 8, 9]);
 });
 
-test('a planned sync deletes the right messages, whether they are old, recent, unwritten or truncated', async () => {
+test('a planned sync deletes the right messages, whether they are old, recent, unwritten, truncated or wanted again', async () => {
   for (let seed = 1; seed <= 4; seed++) {
     const random = new Random(seed);
     const disk = await backlog(1000);
@@ -223,11 +223,16 @@ test('a planned sync deletes the right messages, whether they are old, recent, u
     const [cut, until] = [3500 + random.below(2500), 3500 + random.below(2500)];
     const live = new PositionSet();
     for (let at = 0; at <= Math.min(cut, until); at++) if (random.chance(0.5)) live.add(at, at);
+    const wanted = live.within(500, 1500);
     const plan = disk.log.planSync()!;
-    for (let end = 0; end < 3500; end += random.below(1000)) plan.advance(live.within(0, end), end);
+    for (let end = 0; end < 3500; end += random.below(1000)) plan.advance(live.within(0, end), wanted, end);
     disk.log.truncate(cut);
     const history = [{ epoch: 1, first: 0 }];
-    disk.log.startSync({ position: until, history, publishers: [], live, wanted: new PositionSet(), plan, counts: [] });
+    disk.log.startSync({ position: until, history, publishers: [], live, wanted, plan, counts: [] });
+    for (let position = 500; position <= 1000; position++) {
+      if (wanted.has(position)) disk.log.insert({ position, isPersistent: true, entry: publish(position).entry });
+    }
+    live.remove(1001, 1500);
     live.add(until + 1, cut);
     await disk.written();
     const restarted = await disk.crash(true);
