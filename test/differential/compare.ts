@@ -6,17 +6,13 @@
  */
 import type { BrokerAddress } from '../support/raw-client/connection.ts';
 import { Typed } from '../support/raw-client/table.ts';
-import { differsOnlyInShares } from './exemptions.ts';
 import { type Outcome, Player } from './player.ts';
 import type { Script, Step } from './script.ts';
 
 /** The pause after each step, for each attempt. */
 const PAUSES_MS = [0, 10, 40, 150, 400];
 
-/**
- * `undecided`: no later than Warren differs, RabbitMQ crashes, or differs from itself because of a race. Or the consumers
- * hold other shares after a known difference, so that the remaining steps cannot be compared.
- */
+/** `undecided`: no later than Warren differs, RabbitMQ crashes, or differs from itself because of a race. */
 export type Verdict = 'equal' | 'equal when repeated' | 'undecided' | 'different';
 
 export class Comparison {
@@ -42,7 +38,6 @@ export class Comparison {
       if (agreed === Infinity) return warrens.length === 1 ? 'equal' : 'equal when repeated';
       if (hasCrashed(rabbit[agreed]) && !hasCrashed(warren[agreed])) return 'undecided';
     }
-    if (differsOnlyInShares(script[agreed], warrens.at(-1)![agreed], rabbits.at(-1)![agreed])) return 'undecided';
     // The attempt without pauses may have been too fast for RabbitMQ.
     return rabbits.slice(2).some((other) => firstDifference(rabbits[1]!, other) <= agreed) ? 'undecided' : 'different';
   }

@@ -65,30 +65,15 @@ export function withoutReturnOrder(script: Script): Script {
     step.kind === 'method' && step.name === 'basic.consume' ? step.fields['queue'] : null,
   );
   const isShared = (queue: string): boolean => consumed.indexOf(queue) !== consumed.lastIndexOf(queue);
-  if (!script.some(returnsSeveral)) return script;
+  const returnsSeveral = script.some((step) =>
+    step.kind === 'method'
+      ? /recover|commit/.test(step.name)
+      : step.kind === 'settle' && step.method === 'basic.nack' && step.multiple,
+  );
+  if (!returnsSeveral) return script;
   return script.map((step) =>
     step.kind === 'publish' && isShared(step.routingKey) ? { ...step, bodyBytes: 0, properties: {} } : step,
   );
-}
-
-/**
- * Returns true if the same consumers got the same number of returned messages, but in other shares. While RabbitMQ
- * requeues those of one consumer, the next one still holds its own, and may be at its prefetch limit.
- */
-export function differsOnlyInShares(
-  step: Step | undefined,
-  one: readonly string[] = [],
-  other: readonly string[] = [],
-) {
-  const withoutShares = (lines: readonly string[]): string =>
-    lines.filter((line, at) => !line.includes('"redelivered":true') || line !== lines[at - 1]).join('\n');
-  if (step === undefined || !returnsSeveral(step)) return false;
-  return one.length === other.length && withoutShares(one) === withoutShares(other);
-}
-
-function returnsSeveral(step: Step): boolean {
-  if (step.kind === 'method') return /recover|commit/.test(step.name);
-  return step.kind === 'settle' && step.method === 'basic.nack' && step.multiple;
 }
 
 /** RabbitMQ refuses times of more than ten years. Released versions of Warren accept them. */
