@@ -66,13 +66,11 @@ export class Player {
     const isTimed = hasShortTtl(script);
     try {
       for (const step of script) {
-        const commitsPublish = this.commitsPublish(step);
         await this.take(withPrefix(step, this.prefix));
         if (isTimed) await pause(SHORT_TTL_OVER_MS);
         else if (this.quorumQueues.size > 0) await pause(QUORUM_MS);
         if (this.pauseMs > 0) await pause(this.pauseMs);
         const counts = await this.settleDown();
-        if (commitsPublish) for (const session of this.sessions) session.putRequeuedFirst();
         outcome.push([...this.report(step), ...counts.map((line) => this.names.hide(line))]);
       }
       outcome.push(await this.remains());
@@ -81,11 +79,6 @@ export class Player {
     }
     await this.cleanUp();
     return outcome;
-  }
-
-  private commitsPublish(step: Step): boolean {
-    if (step.kind !== 'method' || step.name !== 'tx.commit') return false;
-    return this.sessions[step.at.connection]!.state(step.at.channel)?.hasUncommittedPublish === true;
   }
 
   private async take(step: Step): Promise<void> {
@@ -139,7 +132,6 @@ export class Player {
     if (name === 'confirm.select') state.isConfirming = true;
     if (name.startsWith('basic.recover')) state.unsettled.length = 0;
     if (name === 'tx.select') state.uncommitted ??= [];
-    if (name === 'tx.commit' || name === 'tx.rollback') state.hasUncommittedPublish = false;
     if (name === 'tx.commit') state.uncommitted?.splice(0);
     if (name === 'tx.rollback') {
       state.unsettled.unshift(...(state.uncommitted?.splice(0) ?? []));
@@ -173,7 +165,6 @@ export class Player {
     for (let time = 0; time < step.times; time += 1) {
       this.bodies += 1;
       state.published += 1;
-      state.hasUncommittedPublish = state.uncommitted !== null;
       socket.sendMethod(at.channel, 'basic.publish', { exchange, routingKey, mandatory, immediate });
       const body = step.bodyBytes === 0 ? '' : `m${this.bodies}`.padEnd(step.bodyBytes, '.');
       socket.sendContent(at.channel, properties, Buffer.from(body));

@@ -22,8 +22,8 @@ interface ChannelState {
   /** The tags that a rollback makes unsettled again. Null if the channel is not transactional. */
   uncommitted: number[] | null;
   /**
-   * True once several consumers got deliveries in the same step, or `putRequeuedFirst` has sorted some. From then on,
-   * the delivery tags of the brokers may differ.
+   * True once several consumers got deliveries in the same step. From then on, the order of delivery tags
+   * depends on timing.
    */
   isInterleaved: boolean;
   readonly consumerTags: Set<string>;
@@ -31,7 +31,6 @@ interface ChannelState {
   isNoAckGet: boolean;
   isConfirming: boolean;
   published: number;
-  hasUncommittedPublish: boolean;
   readonly confirmed: Map<number, string>;
 }
 
@@ -92,17 +91,6 @@ export class Session {
       }
     }
     return heard;
-  }
-
-  /** For a commit with publishes: RabbitMQ delivers them before the messages that it requeues, Warren after them. */
-  putRequeuedFirst(): void {
-    const rankOf = (method: Method): number => (method.flag('redelivered') ? 0 : 1);
-    for (const [number, state] of this.channels) {
-      for (const methods of this.heard.get(number)?.deliveries.values() ?? []) {
-        if (new Set(methods.map(rankOf)).size > 1) state.isInterleaved = true;
-        methods.sort((one, other) => rankOf(one) - rankOf(other));
-      }
-    }
   }
 
   /** Like `takeHeard`, but keeps the methods. */
@@ -281,7 +269,6 @@ function newChannel(): ChannelState {
     isNoAckGet: false,
     isConfirming: false,
     published: 0,
-    hasUncommittedPublish: false,
     confirmed: new Map(),
   };
 }
