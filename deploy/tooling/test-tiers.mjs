@@ -104,7 +104,6 @@ export const nightlyTests = [
   'plugin-host/running-node',
 
   // Kept: the part `other-node` runs these files.
-  'admin/service/admin-floods',
   'amqp091/announced-sizes',
   'amqp091/streams',
   'host/young-generation',

@@ -7,8 +7,8 @@ import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { test } from 'node:test';
 import { deflateSync, gzipSync } from 'node:zlib';
-import { GrpcLink } from '../../../node/cli/grpc-link.ts';
-import { Flooded } from '../../cluster/transport/support/flooded.ts';
+import { GrpcLink } from '../../node/cli/grpc-link.ts';
+import { Flooded } from '../cluster/transport/support/flooded.ts';
 import {
   callHeaders,
   calls,
@@ -21,8 +21,8 @@ import {
   preface,
   resets,
   times,
-} from '../../cluster/transport/support/raw-http2.ts';
-import { MIB, ProcessMemory } from '../../limits/support/process-memory.ts';
+} from '../cluster/transport/support/raw-http2.ts';
+import { MIB, ProcessMemory } from '../limits/support/process-memory.ts';
 
 const skip = ProcessMemory.isMeasurable ? false : 'the memory of another process is read from /proc';
 const CONNECTIONS = 12;
@@ -98,7 +98,7 @@ function sendToTheEnd(port: number, bytes: Buffer): Promise<void> {
 }
 
 test('unauthenticated floods take no noticeable memory or time', { timeout: 60_000, skip }, async (context) => {
-  const flooded = await Flooded.start(context, new URL('../support/flooded-admin.js', import.meta.url));
+  const flooded = await Flooded.start(context, new URL('../admin/support/flooded-admin.js', import.meta.url));
   const address = `127.0.0.1:${flooded.port}`;
   const link = await GrpcLink.open({ address, cookie: 'cookie', timeoutMs: 60_000 });
   context.after(() => link.close());
