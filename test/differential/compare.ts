@@ -2,18 +2,20 @@
  * Plays a script on both brokers and compares the outcomes.
  *
  * If they differ, both brokers play the script again, with longer and longer pauses, so that a busy machine causes no
- * difference. The script fails only if no outcome of Warren equals one of RabbitMQ.
+ * difference. The script fails only if no outcome of Warren equals one of RabbitMQ. In a last attempt, RabbitMQ is made to
+ * requeue in Warren's order (warrens-order.ts).
  */
 import type { BrokerAddress } from '../support/raw-client/connection.ts';
 import { Typed } from '../support/raw-client/table.ts';
 import { type Outcome, Player } from './player.ts';
 import type { Script, Step } from './script.ts';
+import { WarrensOrderPlayer } from './warrens-order.ts';
 
 /** The pause after each step, for each attempt. */
 const PAUSES_MS = [0, 10, 40, 150, 400];
 
 /** `undecided`: no later than Warren differs, RabbitMQ crashes, or differs from itself because of a race. */
-export type Verdict = 'equal' | 'equal when repeated' | 'undecided' | 'different';
+export type Verdict = 'equal' | 'equal when repeated' | "equal in Warren's order" | 'undecided' | 'different';
 
 export class Comparison {
   private runCount = 0;
@@ -38,6 +40,8 @@ export class Comparison {
       if (agreed === Infinity) return warrens.length === 1 ? 'equal' : 'equal when repeated';
       if (hasCrashed(rabbit[agreed]) && !hasCrashed(warren[agreed])) return 'undecided';
     }
+    const reordered = await this.both(script, PAUSES_MS[2]!, WarrensOrderPlayer);
+    if (firstDifference(...reordered) === Infinity) return "equal in Warren's order";
     // The attempt without pauses may have been too fast for RabbitMQ.
     return rabbits.slice(2).some((other) => firstDifference(rabbits[1]!, other) <= agreed) ? 'undecided' : 'different';
   }
@@ -80,12 +84,12 @@ export class Comparison {
     return lines.join('\n');
   }
 
-  private async both(script: Script, pauseMs: number): Promise<readonly [Outcome, Outcome]> {
+  private async both(script: Script, pauseMs: number, RabbitPlayer = Player): Promise<readonly [Outcome, Outcome]> {
     this.runCount += 1;
     const prefix = `d${this.runId}${this.runCount}-`;
     return Promise.all([
       new Player(this.warren, prefix, pauseMs).play(script),
-      new Player(this.rabbit, prefix, pauseMs).play(script),
+      new RabbitPlayer(this.rabbit, prefix, pauseMs).play(script),
     ]);
   }
 }

@@ -37,12 +37,12 @@ const SHORT_TTL_OVER_MS = 60;
 const QUORUM_MS = 15;
 
 export class Player {
-  private readonly sessions: readonly Session[];
-  private readonly control: Session;
+  protected readonly sessions: readonly Session[];
+  protected readonly control: Session;
   private readonly names: Names;
   private readonly prefix: string;
   /** Declared queues, each with the connection that owns it if it is exclusive. */
-  private readonly queues = new Map<string, number | null>();
+  protected readonly queues = new Map<string, number | null>();
   private readonly quorumQueues = new Set<string>();
   private readonly exchanges = new Set<string>();
   /** Bindings between predeclared exchanges. The clean-up must remove them explicitly, because these exchanges stay. */
@@ -81,7 +81,7 @@ export class Player {
     return outcome;
   }
 
-  private async take(step: Step): Promise<void> {
+  protected async take(step: Step): Promise<void> {
     if (step.kind === 'drop' || step.kind === 'goodbye') {
       const session = this.sessions[step.connection]!;
       const hadConnection = session.isConnected;
@@ -132,6 +132,7 @@ export class Player {
     if (name === 'confirm.select') state.isConfirming = true;
     if (name.startsWith('basic.recover')) state.unsettled.length = 0;
     if (name === 'tx.select') state.uncommitted ??= [];
+    if (name === 'tx.commit' || name === 'tx.rollback') state.operations.length = 0;
     if (name === 'tx.commit') state.uncommitted?.splice(0);
     if (name === 'tx.rollback') {
       state.unsettled.unshift(...(state.uncommitted?.splice(0) ?? []));
@@ -165,9 +166,11 @@ export class Player {
     for (let time = 0; time < step.times; time += 1) {
       this.bodies += 1;
       state.published += 1;
-      socket.sendMethod(at.channel, 'basic.publish', { exchange, routingKey, mandatory, immediate });
       const body = step.bodyBytes === 0 ? '' : `m${this.bodies}`.padEnd(step.bodyBytes, '.');
-      socket.sendContent(at.channel, properties, Buffer.from(body));
+      session.perform(step, () => {
+        socket.sendMethod(at.channel, 'basic.publish', { exchange, routingKey, mandatory, immediate });
+        socket.sendContent(at.channel, properties, Buffer.from(body));
+      });
     }
   }
 
@@ -181,14 +184,13 @@ export class Player {
     const deliveryTag = isAll ? Math.max(...unsettled) : (unsettled[index] ?? NEVER_GIVEN_TAG);
     const settled = index < 0 ? [] : unsettled.splice(multiple ? 0 : index, multiple ? index + 1 : 1);
     uncommitted?.push(...settled);
-    if (step.method === 'basic.ack') socket.sendMethod(step.at.channel, step.method, { deliveryTag, multiple });
-    else if (step.method === 'basic.nack')
-      socket.sendMethod(step.at.channel, step.method, { deliveryTag, multiple, requeue });
-    else socket.sendMethod(step.at.channel, step.method, { deliveryTag, requeue });
+    const flags = { 'basic.ack': { multiple }, 'basic.nack': { multiple, requeue }, 'basic.reject': { requeue } };
+    const fields = { deliveryTag, ...flags[step.method] };
+    session.perform(step, () => socket.sendMethod(step.at.channel, step.method, fields));
   }
 
   /** Asks all channels and queues until a round brings nothing new. @returns the message counts of all queues */
-  private async settleDown(): Promise<readonly string[]> {
+  protected async settleDown(): Promise<readonly string[]> {
     let counts: string[] = [];
     for (let round = 0; round < ROUNDS_MAX; round += 1) {
       let arrived = 0;
@@ -247,7 +249,7 @@ export class Player {
   }
 
   /** Declares a queue passively on a connection that may access it. Returns null if it does not exist. */
-  private async inspect(queue: string): Promise<Method | null> {
+  protected async inspect(queue: string): Promise<Method | null> {
     const owner = this.queues.get(queue) ?? null;
     const first = owner === null ? this.control : this.sessions[owner]!;
     for (const session of [first, ...this.sessions, this.control]) {

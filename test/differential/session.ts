@@ -9,6 +9,7 @@
 import { connect } from '../support/raw-client/connect.ts';
 import type { BrokerAddress, RawConnection } from '../support/raw-client/connection.ts';
 import type { FieldInputs, Method } from '../support/raw-client/method-codec.ts';
+import type { PublishStep, SettleStep } from './script.ts';
 
 /** Channel of the player itself, on each connection. */
 export const CONTROL_CHANNEL = 500;
@@ -21,6 +22,8 @@ interface ChannelState {
   readonly unsettled: number[];
   /** The tags that a rollback makes unsettled again. Null if the channel is not transactional. */
   uncommitted: number[] | null;
+  /** The publishes and settles of the open transaction. */
+  readonly operations: { readonly step: PublishStep | SettleStep; readonly send: () => void }[];
   /**
    * True once several consumers got deliveries in the same step. From then on, the order of delivery tags
    * depends on timing.
@@ -108,6 +111,13 @@ export class Session {
       if (answer?.name !== 'basic.get-ok') return messages;
       messages.push(answer);
     }
+  }
+
+  /** Calls `send`. A transaction also keeps it, so that it can be repeated after a rollback. */
+  perform(step: PublishStep | SettleStep, send: () => void): void {
+    const state = this.channels.get(step.at.channel)!;
+    if (state.uncommitted !== null) state.operations.push({ step, send });
+    send();
   }
 
   /** Sends a method and returns its answer: the `-ok`, or channel.close. Returns null if the connection has ended. */
@@ -263,6 +273,7 @@ function newChannel(): ChannelState {
   return {
     unsettled: [],
     uncommitted: null,
+    operations: [],
     isInterleaved: false,
     consumerTags: new Set(),
     noAckTags: new Set(),
