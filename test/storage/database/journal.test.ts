@@ -104,6 +104,27 @@ function textsOf({ key, value }: KeyValue): [string, string] {
 
 const linuxOnly = { skip: process.platform !== 'linux' && 'only Linux uses the journal' };
 
+test('a write that is requested during the last write of a stop does not prevent the next start', async (t) => {
+  const world = await World.open(t);
+  await world.commit({ m1: 'one' });
+  const witness = { lastSynced: 0, cause: 'truncated', onSynced: (number: number) => (witness.lastSynced = number) };
+  const open = () => Database.open(world.kv, turnQueue(), new Events(), new Space(), { ...DATABASE_OPTIONS, witness });
+  const database = await open();
+  const late = { isCommitDirty: false, writeInto: (batch: WriteBatch) => fill(batch, { m2: 'two' }), onCommitted() {} };
+  world.kv.onWrite = () => {
+    world.kv.onWrite = () => {};
+    queueMicrotask(() => {
+      database.markDirty(late);
+      database.flush();
+    });
+  };
+  await database.close();
+  await world.start();
+  await open();
+  assert.equal(witness.lastSynced, 2);
+  assert.deepEqual(await world.contents(), { m1: 'one' });
+});
+
 for (const seed of [1, 2, 3]) {
   test(`reads see exactly what was written, across checkpoints and crashes (seed ${seed})`, linuxOnly, async (t) => {
     const world = await World.open(t);
