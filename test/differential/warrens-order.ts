@@ -15,11 +15,12 @@ export class WarrensOrderPlayer extends Player {
     else await super.take(step);
   }
 
-  /** If the transaction requeues, commits its settles alone. Its publishes are left for the commit of the script. */
+  /** If the transaction requeues and publishes, commits its settles alone. The script's commit gets the publishes. */
   private async commitSettlesFirst({ connection, channel }: Place): Promise<void> {
     const session = this.sessions[connection]!;
     const operations = session.state(channel)?.operations ?? [];
-    if (!operations.some(({ step }) => requeues(step))) return;
+    const steps = operations.map(({ step }) => step);
+    if (!steps.some(requeues) || !steps.some(({ kind }) => kind === 'publish')) return;
     const askUnheard = async (name: string): Promise<void> => {
       const answer = await session.ask(channel, name, {});
       if (answer?.name === `${name}-ok`) session.peekHeard().get(channel)!.replies.pop();
