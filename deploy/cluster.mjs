@@ -29,6 +29,8 @@ const isWindows = process.platform === 'win32';
 const restartCommand = isWindows ? 'press Enter in the terminal of the cluster' : `kill -USR2 ${process.pid}`;
 // On Windows, the time that the nodes get to stop after Ctrl-C.
 const stopMsMax = 30_000;
+// Windows refuses to replace a file that is open. This is the time that a reader gets to close it.
+const replaceMsMax = 5000;
 const nodesMax = 9;
 // Interval of the notes about a node that is still starting.
 const noteEveryMs = 20_000;
@@ -73,7 +75,7 @@ let isStopping = false;
 
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => stop(0));
 await main().catch((error) => {
-  console.error(`cluster: ${error.message}`);
+  report(error);
   return stop(1);
 });
 
@@ -100,6 +102,10 @@ function refuse(reason) {
   process.exit(64);
 }
 
+function report(error) {
+  console.error(`cluster: ${error.message}`);
+}
+
 function temporaryFolder() {
   const folder = mkdtempSync(join(tmpdir(), 'warren-demo-'));
   process.on('exit', () => rmSync(folder, { recursive: true, force: true }));
@@ -116,7 +122,7 @@ async function main() {
   const nodes = await Promise.all(plan.map(async (node) => (await ready(node)) ?? stop(1)));
   if (isStopping) return;
   publish(nodes);
-  const restart = () => void startAgain(plan, cookieFile);
+  const restart = () => void startAgain(plan, cookieFile).catch(report);
   if (isWindows) process.stdin.on('data', restart);
   else process.on('SIGUSR2', restart);
   if (values.demo) await startDemo(nodes);
@@ -161,7 +167,7 @@ function folderOf(nodeName) {
 async function startAgain(plan, cookieFile) {
   // Wait briefly: the exit of a process may be reported after a signal that was sent later.
   await new Promise((resume) => setTimeout(resume, pollMs));
-  if (values.demo) await clearRemovedNodes(plan).catch((error) => console.error(`cluster: ${error.message}`));
+  if (values.demo) await clearRemovedNodes(plan).catch(report);
   for (const node of plan) {
     const ports = await reusablePorts(node);
     if (!isStopping && !children.has(node.name)) start(node, plan, cookieFile, ports);
@@ -276,9 +282,17 @@ async function ready({ name }) {
   return { nodeName, pid, cookieFile, ports };
 }
 
+/** Blocks while it waits, so that an older text cannot replace a newer one. */
 function writeWhole(file, text) {
   writeFileSync(`${file}.part`, text);
-  renameSync(`${file}.part`, file);
+  for (let waitedMs = 0; ; waitedMs += pollMs) {
+    try {
+      return renameSync(`${file}.part`, file);
+    } catch (error) {
+      if (!isWindows || waitedMs >= replaceMsMax) throw error; // a fault
+    }
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, pollMs);
+  }
 }
 
 function explain(nodes) {

@@ -1,13 +1,15 @@
-/** Windows refuses to replace a file that is open. The stores must not take that for a failed disk. */
+/** Windows refuses to replace a file that is open. Warren must not take that for a failed disk. */
 import assert from 'node:assert/strict';
-import { readFileSync, writeFileSync } from 'node:fs';
-import { open, rename } from 'node:fs/promises';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { open, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { renameOver } from '../../storage/database/file-names.ts';
 import { DiskFiles } from '../../storage/segments/disk-files.ts';
+import { LocalCluster } from '../clustered/support/local-cluster.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
+import { waitFor } from '../support/wait-for.ts';
 
 function twoFiles(): { folder: string; next: string; state: string } {
   const folder = temporaryFolder('names');
@@ -33,4 +35,22 @@ test('a file that stays open is not replaced, and the attempts end', async (cont
   await assert.rejects(rename(next, state), { code: 'EPERM' });
   await assert.rejects(renameOver(next, state), { code: 'EPERM' });
   assert.equal(readFileSync(state, 'utf8'), 'old');
+});
+
+test('warren cluster waits for a reader of its ready file, and outlives one that stays', async (context) => {
+  const cluster = new LocalCluster(context);
+  await cluster.start('--nodes', '1');
+  const [file, next] = [join(cluster.folder, 'ready.json'), join(cluster.folder, 'ready.json.part')];
+  const reader = await open(file);
+  try {
+    cluster.startEnded();
+    await waitFor(() => cluster.said.includes('EPERM'));
+    assert.match(cluster.said, /^cluster: EPERM/m);
+    await rm(next);
+    cluster.startEnded();
+    await waitFor(() => existsSync(next));
+  } finally {
+    await reader.close();
+  }
+  await waitFor(() => !existsSync(next));
 });
