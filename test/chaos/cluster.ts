@@ -163,7 +163,7 @@ export class ChaosNode {
       return null;
     } catch (error) {
       if (this.isRunning) throw error;
-      return (this.lastWords().trim().split('\n').at(-1) ?? '').slice(0, 200);
+      return this.lastWords().trim().split('\n').at(-1) ?? '';
     }
   }
 

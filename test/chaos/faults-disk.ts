@@ -23,7 +23,7 @@ export const diskFaults: readonly Fault[] = [
       await Promise.all(others.map((one) => one.ready(READY_MS)));
       const said = await node.refusal(READY_MS);
       if (said === null) return `${node.name}, ${lost} bytes`;
-      // The node refuses to start if the truncated file was not its newest log, because it can detect that damage.
+      // The node detects a truncated older log, and the loss of commits from before its last start.
       if (!said.includes('damage')) throw new Error(`${node.name} does not start: ${said}`);
       await replaceDisk(node, others[0]!);
       return `${node.name}, ${lost} bytes: ${said}`;
