@@ -37,6 +37,10 @@ const failureLinesMax = 200;
 const onRequestFolders = ['clients-apt', 'image', 'quiet', 'ui', 'upgrade', 'windows'];
 // Folders whose tests install packages with npm.
 const installingFolders = ['deploy', 'pack', 'upgrade'];
+// Folders whose tests measure latencies or processor time. Their files run one at a time, after all others.
+const measuringFolders = ['quiet', 'upgrade'];
+// Of the other tests, two processes always run. A third one is started while they leave half a core idle.
+const [processesMin, processesMax] = [2, 3];
 const fileNamesOf = (tests) => tests.map((test) => `${test}.test.js`);
 const [nightlyFiles, sampledFiles, isolatedFiles] = [nightlyTests, sampledTests, isolatedTests].map(fileNamesOf);
 const detailFiles = fileNamesOf(detailTests);
@@ -46,9 +50,6 @@ const isWindows = process.platform === 'win32';
 const { only, folder, isLong, isSample, isListing, isBuilding, isWatching } = readArguments();
 if (isWatching) await watch([...process.argv.slice(1).filter((word) => word !== '--watch'), '--build']);
 if (isBuilding) await buildModules();
-// Two test processes always run. A third one is started while they leave half a core idle. Tests that measure
-// latencies run alone.
-const [processesMin, processesMax] = ['quiet', 'upgrade'].includes(folder) ? [1, 1] : [2, 3];
 const testsFolder = join(root, 'dist/test');
 const names = existsSync(testsFolder) ? findTests() : [];
 const files = names.filter(isSelected).sort();
@@ -71,11 +72,13 @@ for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => stopAll(sig
 
 const startedAt = Date.now();
 const results = [];
-const waiting = groupsOf(files);
+const isMeasuring = (file) => measuringFolders.includes(file.split('/')[0]);
+const waiting = groupsOf(files.filter((file) => !isMeasuring(file)));
 if (isListing) {
   for (const file of files) console.log(`test/${file}`);
 } else {
   await runAll();
+  for (const group of groupsOf(files.filter(isMeasuring))) await runGroup(group);
   report();
 }
 

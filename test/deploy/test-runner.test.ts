@@ -1,7 +1,7 @@
 /** Which test files `deploy/tooling/test.mjs` runs for its arguments, and how it reports their results. */
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
-import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { repositoryRoot } from '../support/repository-root.ts';
@@ -76,8 +76,11 @@ test('a selection without a test file names the values', () => {
   assert.deepEqual([stderr, status], ['test: no test file in test/storage with no-such-file in its path\n', 1]);
 });
 
-/** Runs a copy of the runner on test files with the given code, all in one folder. */
-function runCopy(sources: readonly string[]): { stdout: string; status: number | null } {
+/** Runs a copy of the runner on test files with the given code. They are in one folder, unless each is given its own. */
+function runCopy(
+  sources: readonly string[],
+  folders: readonly string[] = [],
+): { stdout: string; status: number | null } {
   const root = temporaryFolder('runner');
   for (const path of ['package.json', 'deploy/tooling', 'dist/test/support/runner']) {
     cpSync(join(repositoryRoot, path), join(root, path), { recursive: true });
@@ -87,10 +90,22 @@ function runCopy(sources: readonly string[]): { stdout: string; status: number |
   writeFileSync(join(root, 'deploy/tooling/test-tiers.mjs'), tiers);
   for (const [index, source] of sources.entries()) {
     const imports = "import { after, describe, test } from 'node:test';";
-    writeFileSync(join(root, `dist/test/support/${index}.test.js`), `${imports}\n${source}`);
+    const folder = join(root, 'dist/test', folders[index] ?? 'support');
+    mkdirSync(folder, { recursive: true });
+    writeFileSync(join(folder, `${index}.test.js`), `${imports}\n${source}`);
   }
-  return spawnSync(process.execPath, [join(root, 'deploy/tooling/test.mjs')], { encoding: 'utf8' });
+  const selection = folders.map((folder) => `--only=${folder}/`);
+  return spawnSync(process.execPath, [join(root, 'deploy/tooling/test.mjs'), ...selection], { encoding: 'utf8' });
 }
+
+test('a file of test/quiet starts after the other selected files have ended', () => {
+  const start =
+    "import * as fs from 'node:fs'; const ended = new URL('../ended', import.meta.url); test('a', () => {});";
+  const quiet = `${start} if (fs.readFileSync(ended).length !== 3) throw new Error('not alone');`;
+  const other = `${start} process.on('exit', () => fs.appendFileSync(ended, '.'));`;
+  const { stdout, status } = runCopy([quiet, other, other, other], ['quiet', 'x', 'y', 'z']);
+  assert.deepEqual([stdout.split('\n').at(-2), status], ['4 passed, 0 failed', 0], stdout);
+});
 
 test('the files of a folder share a process, and the hooks of one file have run before the next is loaded', () => {
   const { stdout, status } = runCopy([
