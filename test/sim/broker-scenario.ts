@@ -149,7 +149,10 @@ async function declareAll(
 
 export async function declareMissing(world: BrokerWorld): Promise<void> {
   for (const plan of world.plans) {
-    if (world.definitionOf(plan.name) === null) await awaited(world, world.declare(plan, world.connect()!));
+    if (world.definitionOf(plan.name) !== null) continue;
+    // A link may go on flapping after `repair`, and a pair without its link has no majority for a declaration.
+    if (!world.network.isSteady) await world.liveUntil(() => world.network.isSteady, 3000, 'steady links');
+    await awaited(world, world.declare(plan, world.connect()!));
   }
 }
 

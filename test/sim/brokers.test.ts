@@ -110,7 +110,8 @@ test('a leader that is cut off or paused for long stops delivering when it is re
 });
 
 test('no repetition is unmarked if nodes fail after a leader has delivered without its mirror', async () => {
-  await live(absences, [...fromOne(LIVES_WITH_ISOLATION), 43]); // 43: a pair with an unread queue that is not durable
+  // 43: a pair with an unread queue that is not durable. 2081900014: a pair whose link still flaps at the end.
+  await live(absences, [...fromOne(LIVES_WITH_ISOLATION), 43, 2081900014]);
 });
 
 test('consumers get exactly their credit, and their drains are answered, whatever fails', async () => {

@@ -106,8 +106,7 @@ export const FAULTS: readonly (readonly [name: string, fault: Fault])[] = [
     'flapping',
     (world, nodes) => {
       const [a, b] = [pick(world, nodes), pick(world, nodes)];
-      for (let i = 0; i < 12; i++)
-        world.events.after(i * (20 + world.random.below(150)), () => world.network.breakLink(a.name, b.name));
+      for (let i = 0; i < 12; i++) world.network.breakLinkAfter(i * (20 + world.random.below(150)), a.name, b.name);
     },
   ],
   [

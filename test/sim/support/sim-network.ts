@@ -164,6 +164,7 @@ export class SimNetwork {
   private readonly events: EventList;
   private readonly random: Random;
   private lastLink = 0;
+  private plannedBreaks = 0;
   delayMs = 0.3;
   longestFlightMs = 0;
   frameCount = 0;
@@ -226,6 +227,21 @@ export class SimNetwork {
       const names = [link.directions[0].from.machine.name, link.directions[0].to.machine.name];
       if (names.includes(a) && names.includes(b)) this.end(link, isReset);
     }
+  }
+
+  breakLinkAfter(delayMs: number, a: string, b: string): void {
+    this.plannedBreaks++;
+    this.events.after(delayMs, () => {
+      this.plannedBreaks--;
+      this.breakLink(a, b);
+    });
+  }
+
+  /** Whether all running nodes are linked, and no fault is going to break a link. */
+  get isSteady(): boolean {
+    const others = this.endpoints.size - 1;
+    const isLinked = ({ links, up }: SimEndpoint): boolean => links.size === others && up.size === others;
+    return this.plannedBreaks === 0 && [...this.endpoints].every(isLinked);
   }
 
   canReach(from: string, to: string): boolean {
