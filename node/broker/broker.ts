@@ -62,7 +62,7 @@ import { EndedConnections } from './sessions/ended-connections.ts';
 import { NO_NODE_LIMITS, type NodeLimits } from './sessions/node-limits.ts';
 import { MetadataQueueOwner } from './sessions/queue-owner.ts';
 import { type NewQueuePlacement, type SessionContext, vhostOf } from './sessions/session-context.ts';
-import { RECOVERY_MS, UnservedClients, WatchedClient } from './sessions/unserved.ts';
+import { UnservedClients, WatchedClient } from './sessions/unserved.ts';
 import { ExchangeQueues } from './stored/exchange-queues.ts';
 import { InternalQueues } from './stored/internal-queues.ts';
 import { ReadBudget, type StreamContext } from './stream/read-budget.ts';
@@ -210,7 +210,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     });
     const topology = this.topology;
     const ended = new EndedConnections(clock, deadlines, metadata, nodeId);
-    const owner = new MetadataQueueOwner(metadata, ended, parts.onNote);
+    const owner = new MetadataQueueOwner(metadata, ended, parts.onNote, () => this.unserved.recoveredAtMs);
     this.unserved = new UnservedClients({
       clock,
       nodeId,
@@ -424,12 +424,6 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     const minority = this.unserved.parts.minority();
     for (const nodeId of minority?.endedIds ?? []) this.parts.remote?.onSeenEnded(nodeId);
     this.unserved.check(minority);
-    if (this.unserved.cutOff === '') return;
-    // A queue here may only look unused: its consumers wait on the other side (rule 59).
-    for (const { queue } of this.topology.queuesById.values()) {
-      if (queue instanceof LocalQueue && queue.definition.isDurable)
-        queue.lifetime.keepUntil(this.clock.monotonicMs() + RECOVERY_MS);
-    }
   }
 
   private countQueues(before: QueueDefinition | null, after: QueueDefinition | null): void {

@@ -100,13 +100,10 @@ test('a node that is cut off closes after a minute the connections that wait', a
   life.connect(node);
 });
 
-test('after a long partition, only the publishes arrive that no client will repeat, and a queue in use has not expired', async () => {
+test('after a long partition, only the publishes arrive that no client will repeat', async () => {
   const life = await Backlog.begin(QUORUM, 0);
   const { world, leader: node } = life;
   const other = life.others[0]!;
-  await life.declare({ ...SINGLE, name: 'expiring', arguments: [['x-expires', 2000]] }, node);
-  connect(life, other, { consumer: consume('expiring') });
-  await world.live(500);
   life.cutOff(node);
   await life.until(() => minorityOf(life, node)?.isCutOff === true);
   await world.live(1000);
@@ -121,7 +118,28 @@ test('after a long partition, only the publishes arrive that no client will repe
   world.network.unblockAll();
   await world.live(20_000);
   assert.deepEqual([closed, reader.deliveries.length], [['confirms', 'plain'], 1]);
-  assert.notEqual(world.definitionOf('expiring'), null);
+});
+
+test('after a long partition, durable queues wait for the consumers of a node that is linked last', async () => {
+  const life = await Backlog.begin(QUORUM, 0);
+  const { world, leader: node } = life;
+  const [first, last] = life.others as [SimNode, SimNode];
+  const existing = (): string[] => ['expiring', 'auto', 'unused'].filter((name) => world.definitionOf(name) !== null);
+  await life.declare({ ...SINGLE, name: 'unused', arguments: [['x-expires', 20_000]] }, node);
+  const auto = { ...FLAGS, name: 'auto', isExclusive: false, isDurable: true, isAutoDelete: true };
+  void life.connect(node).session.declareQueue(auto);
+  await life.declare({ ...SINGLE, name: 'expiring', arguments: [['x-expires', 2000]] }, node);
+  connect(life, last, { expiring: consume('expiring'), auto: consume('auto') });
+  await world.live(500);
+  life.cutOff(node);
+  await world.live(66_000);
+  world.network.unblock(node.name, first.name);
+  world.network.unblock(first.name, node.name);
+  await world.live(5000);
+  assert.equal(minorityOf(life, node), null);
+  world.network.unblockAll();
+  await world.live(15_000);
+  assert.deepEqual(existing(), ['expiring', 'auto']);
 });
 
 test('a node that has hung for a minute closes the connections whose queues are gone', async () => {

@@ -67,6 +67,8 @@ export interface QueueOwner {
    * @param onEnd receives null when all running nodes have applied it, or the reason why the queue was not deleted
    */
   requestDelete(queue: Queue, reason: 'removed' | 'unused' | 'expired', onEnd: (failure: string | null) => void): void;
+  /** Returns until when the queue may only look unused, because its consumers wait beyond a partition (rule 59). */
+  keptUntilMs(queue: Queue): number;
   /** Returns whether the connection that owns an exclusive queue has ended. The queue is then about to be deleted. */
   hasEnded(owner: QueueDefinition['owner']): boolean;
   /** Logs a text for operators. Never call it per message. */

@@ -17,13 +17,24 @@ export class MetadataQueueOwner implements QueueOwner {
   private readonly metadata: MetadataClient;
   private readonly ended: EndedConnections;
   private readonly onNote: (text: string) => void;
+  private readonly recoveredAtMs: () => number;
   /** The number of unanswered deletions, by the id of the queue. */
   private readonly deleting = new Map<number, number>();
 
-  constructor(metadata: MetadataClient, ended: EndedConnections, onNote: (text: string) => void) {
+  constructor(
+    metadata: MetadataClient,
+    ended: EndedConnections,
+    onNote: (text: string) => void,
+    recoveredAtMs: () => number,
+  ) {
     this.metadata = metadata;
     this.ended = ended;
     this.onNote = onNote;
+    this.recoveredAtMs = recoveredAtMs;
+  }
+
+  keptUntilMs({ definition }: Queue): number {
+    return definition.isDurable ? this.recoveredAtMs() : 0;
   }
 
   requestDelete(queue: Queue, reason: 'removed' | 'unused' | 'expired', onEnd: (failure: string | null) => void): void {

@@ -35,7 +35,7 @@ const REFUSAL_MS = 10_000;
 /** Links also break for a moment on an overloaded machine, which must not send its clients away. */
 const CUT_OFF_MS_MIN = 3000;
 /** The time after the return of the majority in which nodes and their consumers report again. */
-export const RECOVERY_MS = 15_000;
+const RECOVERY_MS = 15_000;
 
 export interface UnservedParts {
   readonly clock: Clock;
@@ -84,6 +84,8 @@ export class UnservedClients {
   readonly parts: UnservedParts;
   /** Names the unreachable nodes if this node has been cut off for `CUT_OFF_MS_MIN`. Otherwise empty. */
   cutOff = '';
+  /** The time by which the consumers of other nodes have reported again, after this node was cut off. */
+  recoveredAtMs = 0;
   private cutOffSinceMs = Number.POSITIVE_INFINITY;
   /** By the identity of their sessions, until the protocol registers the connection. Some never do. */
   private readonly opened = new WeakMap<object, WatchedClient>();
@@ -149,6 +151,7 @@ export class UnservedClients {
     for (const [user, untilMs] of this.refusedUntilMs) if (untilMs <= nowMs) this.refusedUntilMs.delete(user);
     this.cutOffSinceMs = minority?.isCutOff === true ? Math.min(this.cutOffSinceMs, nowMs) : Number.POSITIVE_INFINITY;
     this.cutOff = minority !== null && nowMs - this.cutOffSinceMs >= CUT_OFF_MS_MIN ? minority.reason : '';
+    if (this.cutOff !== '') this.recoveredAtMs = nowMs + RECOVERY_MS;
     if (minority === null) {
       this.waits.clear();
       return;

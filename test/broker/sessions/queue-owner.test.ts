@@ -28,7 +28,12 @@ for (const [claim, reason, unseen, failure] of [
     const stored = () => metadata.view.get('queues', rowKey('/', 'q'));
     const led = new FakeQueue(stored()!, null);
     if (unseen !== null) metadata.beforeApply = () => metadata.apply(unseen);
-    const owner = new MetadataQueueOwner(metadata, {} as EndedConnections, () => {});
+    const owner = new MetadataQueueOwner(
+      metadata,
+      {} as EndedConnections,
+      () => {},
+      () => 0,
+    );
     assert.equal(await new Promise((resolve) => owner.requestDelete(led, reason, resolve)), failure);
     assert.equal(stored() === null, failure === null);
   });

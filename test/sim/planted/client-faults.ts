@@ -317,6 +317,13 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     by: { test: 'sim/silences.test.js' },
   },
   {
+    name: 'a node that was cut off deletes no durable queue as unused before its consumers can report (rule 59)',
+    file: 'node/broker/sessions/unserved.js',
+    from: 'this.recoveredAtMs = nowMs + RECOVERY_MS;',
+    to: ';',
+    by: { test: 'sim/unserved.test.js' },
+  },
+  {
     name: 'a single active consumer keeps its role in a failover (rule 59)',
     file: 'node/broker/queue/local-queue.js',
     from: 'this.scheduler.restore(subscription);',

@@ -140,6 +140,10 @@ export class FakeOwner implements QueueOwner {
     this.requests.push({ reason, onEnd });
   }
 
+  keptUntilMs(): number {
+    return 0;
+  }
+
   hasEnded(): boolean {
     return false;
   }

@@ -150,8 +150,9 @@ export class Lifetime {
 
   private ask(reason: 'unused' | 'expired'): void {
     if (this.isAsked) return;
-    if (this.clock.monotonicMs() < this.keptUntilMs) {
-      this.retryAtMs = this.keptUntilMs;
+    const keptUntilMs = Math.max(this.keptUntilMs, this.owner.keptUntilMs(this.queue));
+    if (this.clock.monotonicMs() < keptUntilMs) {
+      this.retryAtMs = keptUntilMs;
       return;
     }
     this.isAsked = true;
