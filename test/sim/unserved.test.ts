@@ -139,7 +139,25 @@ test('after a long partition, durable queues wait for the consumers of a node th
   assert.equal(minorityOf(life, node), null);
   world.network.unblockAll();
   await world.live(15_000);
+  assert.deepEqual(existing(), ['expiring', 'auto', 'unused']); // its 20 s begin again
+  await world.live(17_000);
   assert.deepEqual(existing(), ['expiring', 'auto']);
+});
+
+test('a consumer that is sent away by the former leader has all of x-expires to reach the new one', async () => {
+  const life = await Backlog.begin(QUORUM, 0);
+  const { world, leader: node } = life;
+  await life.declare({ ...QUORUM, name: 'expiring', arguments: [['x-expires', 10_000]] }, node);
+  const closed = connect(life, node, { consumer: consume('expiring') });
+  const elsewhere = life.connect(life.others[0]!);
+  const exists = (): boolean => elsewhere.find('expiring') !== null;
+  await world.live(500);
+  life.cutOff(node);
+  await world.liveUntil(() => closed.length > 0, 63_000, 'the end of the connection');
+  await world.live(8000);
+  assert.equal(exists(), true);
+  await world.live(6000);
+  assert.equal(exists(), false);
 });
 
 test('a node that has hung for a minute closes the connections whose queues are gone', async () => {

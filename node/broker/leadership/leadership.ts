@@ -196,6 +196,8 @@ export class Leadership implements DeadlineItem {
   onNodeDown(nodeId: string, state: Exclude<NodeState, 'up'>): void {
     if ((this.unheard.get(nodeId) ?? 'ended') === 'ended') return;
     this.unheard.set(nodeId, state);
+    // The node may have had consumers until its end, and they need time to connect to another one.
+    if (state === 'ended' && this.queue.settings.expiresMs !== null) this.queue.touch();
     this.endWaits();
   }
 

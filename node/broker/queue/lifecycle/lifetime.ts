@@ -103,7 +103,9 @@ export class Lifetime {
       this.retryAtMs = Number.POSITIVE_INFINITY;
       if (isAutoDelete && !this.isInUse) this.ask('unused');
     }
-    if (expiresMs !== null && this.mayExpire && nowMs >= this.lastUsedMs + expiresMs) this.ask('expired');
+    if (expiresMs === null || !this.mayExpire) return;
+    this.lastUsedMs = Math.max(this.lastUsedMs, this.owner.keptUntilMs(this.queue));
+    if (nowMs >= this.lastUsedMs + expiresMs) this.ask('expired');
   }
 
   /**
