@@ -26,8 +26,6 @@ import { MIB, ProcessMemory } from '../limits/support/process-memory.ts';
 
 const skip = ProcessMemory.isMeasurable ? false : 'the memory of another process is read from /proc';
 const CONNECTIONS = 12;
-/** V8 compiles the code of a call during these. That happens once in a process, and is not the cost of a flood. */
-const FIRST_CALLS = 3000;
 const FRAME_HEADER_BYTES = 9;
 /**
  * Memory and processor time that one flood may cost. Typical values are 20 MiB and 0.5 s. A service without limits
@@ -104,7 +102,6 @@ test('unauthenticated floods take no noticeable memory or time', { timeout: 60_0
   const address = `127.0.0.1:${flooded.port}`;
   const link = await GrpcLink.open({ address, cookie: 'cookie', timeoutMs: 60_000 });
   context.after(() => link.close());
-  for (let i = 0; i < FIRST_CALLS; i++) await link.call('Challenge', { clientNonce: Buffer.alloc(32) });
   for (const [what, bytes] of floods) {
     const all = Buffer.concat([preface, bytes]);
     const flood = () => Promise.all(Array.from({ length: CONNECTIONS }, () => sendToTheEnd(flooded.port, all)));
