@@ -26,6 +26,7 @@ const serviceName = 'warren.admin.v1.Admin';
 const RPC_LINE = /^ *rpc (\w+) ?\((stream )?(\w+)\) returns \((stream )?(\w+)\)/gm;
 /** All servers and links of a process share the parsed messages, and the code that protobufjs generates for them. */
 let service: protobuf.Service | null = null;
+const types = new Map<string, protobuf.Type>();
 
 /**
  * Returns all methods of admin.proto by name. The messages are parsed on first use, because parsing would take a
@@ -35,7 +36,9 @@ export function loadAdminMethods(): ReadonlyMap<string, AdminMethodDefinition> {
   const source = readFileSync(new URL('../../proto/peer/admin.proto', import.meta.url), 'utf8');
   const typeOf = (name: string): protobuf.Type => {
     service ??= protobuf.parse(source).root.lookupService(serviceName);
-    return service.lookupType(name);
+    const type = types.get(name) ?? service.lookupType(name);
+    types.set(name, type);
+    return type;
   };
   const methods = new Map<string, AdminMethodDefinition>();
   for (const [, name = '', inStream, request = '', outStream, response = ''] of source.matchAll(RPC_LINE)) {

@@ -154,6 +154,7 @@ function newServer(definitions: Record<string, AdminMethodDefinition>, context: 
     'grpc.max_receive_message_length': messageBytesMax,
     'grpc.max_connection_age_ms': 3_600_000,
     'grpc.max_concurrent_streams': 100,
+    'grpc.enable_channelz': 0, // nothing reads these statistics, and each call would pay for them
     // MiB of nghttp2 memory per connection, for headers and unacknowledged frames. Messages have their own limit.
     'grpc-node.max_session_memory': 4,
   });
