@@ -178,6 +178,26 @@ test('the consumer of an auto-delete queue gets every message that is confirmed 
   assert.deepEqual([lostCount, client.confirmed > 10], [0, true]);
 });
 
+test('a dead letter that is on its way when the majority ends is marked, but neither lost nor repeated as new', async () => {
+  const outcomes = new Set<string>();
+  for (let ms = 90; ms <= 180; ms += 10) {
+    const life = await Backlog.begin(QUORUM, 0, 3, false);
+    const { world, leader } = life;
+    const delay = { 'x-message-ttl': 100, 'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': 'jobs' };
+    await life.declare({ ...QUORUM, name: 'delay', arguments: Object.entries(delay) }, leader);
+    for (const node of life.nodes) node.diskDelayMs = 10;
+    life.publish(1, leader, 0, 2, 'delay');
+    await world.live(ms);
+    for (const node of life.others) node.kill();
+    await windDown(life, leader, () => {});
+    leader.kill();
+    await life.start();
+    await life.until(() => life.leader !== undefined);
+    outcomes.add((await readAll(life)).deliveries.map((one) => (one.isRedelivered ? 'marked' : 'new')).join());
+  }
+  assert.deepEqual([...outcomes].sort(), ['marked', 'new', 'new,marked']);
+});
+
 test('a node that stops also hands over a queue that it gets during its hand-over', async () => {
   const life = await Backlog.begin(MIRRORED, 0);
   const { world, leader } = life;
