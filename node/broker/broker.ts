@@ -217,6 +217,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       view: metadata.view,
       minority: parts.minority ?? (() => null),
       isDeleting: (queueId) => owner.isDeleting(queueId),
+      windDown,
     });
     this.connections.watcher = this.unserved;
     const queueContext: StreamContext = {

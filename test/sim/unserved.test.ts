@@ -6,7 +6,7 @@ import { ConnectionCounters } from '../../node/broker/front-end/front-end.ts';
 import { askQueue } from '../../node/network/consuming/ask-queue.ts';
 import { declaredCounts } from '../../node/network/consuming/leader-asker.ts';
 import { QueueSubscription } from '../../node/network/consuming/queue-subscription.ts';
-import { Backlog, QUORUM, SINGLE } from './support/sim-backlog.ts';
+import { Backlog, MIRRORED, QUORUM, SINGLE } from './support/sim-backlog.ts';
 import type { SimConnection } from './support/sim-connection.ts';
 import type { SimNode } from './support/sim-node.ts';
 import { SimPulse } from './support/sim-pulse.ts';
@@ -142,6 +142,41 @@ test('after a long partition, durable queues wait for the consumers of a node th
   assert.deepEqual(existing(), ['expiring', 'auto', 'unused']); // its 20 s begin again
   await world.live(17_000);
   assert.deepEqual(existing(), ['expiring', 'auto']);
+});
+
+test('after a long partition of a pair, a durable queue waits for the consumer that was sent away', async () => {
+  const life = await Backlog.begin(SINGLE, 0, 2);
+  const { world, leader: node } = life;
+  await life.declare({ ...SINGLE, name: 'expiring', arguments: [['x-expires', 2000]] }, node);
+  const consumer = life.reader(life.others[0]!, 'expiring').consume();
+  await world.live(500);
+  life.cutOff(node);
+  await world.live(70_000);
+  consumer.close();
+  world.network.unblockAll();
+  await world.live(14_000);
+  assert.notEqual(world.definitionOf('expiring'), null);
+  await world.live(10_000);
+  assert.equal(world.definitionOf('expiring'), null);
+});
+
+test('a node that is about to stop closes a consumer whose queue ends with another node, and does not cancel it', async () => {
+  const life = await Backlog.begin(MIRRORED, 0);
+  const { world } = life;
+  const [staying, ending, stopping] = life.nodes as [SimNode, SimNode, SimNode];
+  connect(life, ending, { plain: declare('plain', false) });
+  await world.live(500);
+  const closed = [staying, stopping].map((node) =>
+    connect(life, node, { plain: consume('plain'), jobs: consume('jobs') }),
+  );
+  await world.live(500);
+  void world.brokerOf(staying)!.broker!.windDown.run(async () => {}); // a drain that is over
+  void world.brokerOf(stopping)!.broker!.windDown.run(() => new Promise(() => {}));
+  await world.live(500);
+  ending.kill();
+  await life.until(() => world.definitionOf('plain') === null);
+  await world.live(500);
+  assert.deepEqual(closed, [[], ['plain']]);
 });
 
 test('a consumer that is sent away by the former leader has all of x-expires to reach the new one', async () => {

@@ -35,6 +35,8 @@ export class WindDown {
   publishers: Set<PausedPublisher> | null = null;
   /** How often the connections were closed. A session that has seen this change was ended by its node. */
   closeCount = 0;
+  /** True from the start of `run` until the connections are closed. */
+  isClosing = false;
   private readonly clock: Clock;
   private readonly deadlines: Deadlines;
   private readonly wideFanout: WideFanout;
@@ -49,6 +51,7 @@ export class WindDown {
 
   /** @param close closes the connections */
   async run(close: () => Promise<void>): Promise<void> {
+    this.isClosing = true;
     // Messages that wait for their commit are still delivered. If all nodes stop, the transient ones end with them.
     const isCommitting = await this.barrier();
     const used = this.usedQueues();
@@ -63,6 +66,7 @@ export class WindDown {
     }
     this.closeCount++;
     await close();
+    this.isClosing = false;
     const paused = this.publishers ?? [];
     this.publishers = null;
     for (const publisher of paused) publisher.resume();

@@ -3,6 +3,7 @@
  * ignore a cancelled consumer, a closed channel or a missing confirm. A connection is closed when:
  *
  * - the cluster has deleted a queue that it owns or consumes, because this node was away or the majority had ended;
+ * - a queue that it consumes ends with another node, while this node is stopping too;
  * - a declaration fails that would succeed later or on another node (broker-session.ts);
  * - one of its publishes, requests or consumers has waited a minute while this node had no majority. A queue that ends
  *   with this node counts as such a wait if the node is cut off, because the majority deletes it after that minute.
@@ -45,6 +46,7 @@ export interface UnservedParts {
   minority(): Minority | null;
   /** Returns whether this node has proposed the deletion of the queue. */
   isDeleting(queueId: number): boolean;
+  readonly windDown: { readonly isClosing: boolean };
 }
 
 interface Wait {
@@ -84,8 +86,9 @@ export class UnservedClients {
   readonly parts: UnservedParts;
   /** Names the unreachable nodes if this node has been cut off for `CUT_OFF_MS_MIN`. Otherwise empty. */
   cutOff = '';
-  /** The time by which the consumers of other nodes have reported again, after this node was cut off. */
+  /** The time by which the consumers of other nodes have reported again, after this node had no majority. */
   recoveredAtMs = 0;
+  private minoritySinceMs = Number.POSITIVE_INFINITY;
   private cutOffSinceMs = Number.POSITIVE_INFINITY;
   /** By the identity of their sessions, until the protocol registers the connection. Some never do. */
   private readonly opened = new WeakMap<object, WatchedClient>();
@@ -137,11 +140,14 @@ export class UnservedClients {
   isLost(queue: QueueDefinition): boolean {
     const { view, nodeId } = this.parts;
     if (this.parts.isDeleting(queue.id) || view.get('vhosts', queue.vhost) === null) return false;
-    return this.endsWithNode(queue) || view.get('nodes', nodeId)?.isUp === false || this.hasEndedWithMajority(queue);
+    return this.endsWithNode(queue) || view.get('nodes', nodeId)?.isUp === false || this.hasEndedWithOthers(queue);
   }
 
-  private hasEndedWithMajority({ isDurable, leader }: QueueDefinition): boolean {
-    if (isDurable || this.parts.clock.monotonicMs() >= this.ended.untilMs) return false;
+  private hasEndedWithOthers({ isDurable, leader }: QueueDefinition): boolean {
+    if (isDurable) return false;
+    // The metadata deletes the queues of a node before it shows its end. This connection is about to be closed anyway.
+    if (this.parts.windDown.isClosing) return true;
+    if (this.parts.clock.monotonicMs() >= this.ended.untilMs) return false;
     return leader === NO_LEADER || this.ended.nodeIds.includes(leader);
   }
 
@@ -151,7 +157,8 @@ export class UnservedClients {
     for (const [user, untilMs] of this.refusedUntilMs) if (untilMs <= nowMs) this.refusedUntilMs.delete(user);
     this.cutOffSinceMs = minority?.isCutOff === true ? Math.min(this.cutOffSinceMs, nowMs) : Number.POSITIVE_INFINITY;
     this.cutOff = minority !== null && nowMs - this.cutOffSinceMs >= CUT_OFF_MS_MIN ? minority.reason : '';
-    if (this.cutOff !== '') this.recoveredAtMs = nowMs + RECOVERY_MS;
+    this.minoritySinceMs = minority === null ? Number.POSITIVE_INFINITY : Math.min(this.minoritySinceMs, nowMs);
+    if (nowMs - this.minoritySinceMs >= CUT_OFF_MS_MIN) this.recoveredAtMs = nowMs + RECOVERY_MS;
     if (minority === null) {
       this.waits.clear();
       return;
