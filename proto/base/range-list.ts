@@ -70,13 +70,22 @@ export class RangeList {
   /** Returns first, last, first, last ... of the ranges from index `from` to `until`, which is exclusive. */
   toRanges(from = 0, until = this.count): number[] {
     const slices: number[][] = [];
-    while (from < until && from < this.count) {
-      const at = this.seek(from);
-      const slice = this.page.slice(at, at + 2 * (until - from));
-      slices.push(slice);
-      from += slice.length >>> 1;
-    }
+    this.eachSlice(from, until, (numbers, start, end) => slices.push(numbers.slice(start, end)));
     return slices.length === 1 ? slices[0]! : joined(slices);
+  }
+
+  /** Like `toRanges`, without a copy. `take` gets each page, and the part of it that has these ranges. */
+  protected eachSlice(
+    from: number,
+    until: number,
+    take: (numbers: readonly number[], start: number, end: number) => void,
+  ): void {
+    while (from < until && from < this.count) {
+      const start = this.seek(from);
+      const end = Math.min(this.page.length, start + 2 * (until - from));
+      take(this.page, start, end);
+      from += (end - start) >>> 1;
+    }
   }
 
   /** An empty list has one empty page. */

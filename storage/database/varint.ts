@@ -7,6 +7,8 @@ import { copyBytes } from '../../proto/base/copy-bytes.ts';
 import { VALUE_HEADER_BYTES, VALUE_VERSION } from './checksum.ts';
 import type { WriteBatch } from './key-value.ts';
 
+const NUMBER_BYTES_MAX = 8;
+
 export class VarintWriter {
   private bytes: Buffer = Buffer.allocUnsafeSlow(1024);
   private at = 0;
@@ -28,14 +30,21 @@ export class VarintWriter {
     this.byte(value);
   }
 
-  /** Writes the distance of each number from the one before. Small ones need no call, because there can be millions. */
-  differences(before: number, numbers: readonly number[]): void {
-    for (let i = 0; i < numbers.length; i++) {
-      const difference = numbers[i]! - before;
-      if (difference < 128 && this.at < this.bytes.length) this.bytes[this.at++] = difference;
-      else this.number(difference);
+  /**
+   * Writes the distance of each number from the one before, from index `from` to `until`, which is exclusive. There can
+   * be millions before V8 has optimised this loop, so it uses neither calls nor fields.
+   */
+  differences(before: number, numbers: readonly number[], from: number, until: number): void {
+    while (this.at + (until - from) * NUMBER_BYTES_MAX > this.bytes.length) this.grow();
+    const { bytes } = this;
+    let { at } = this;
+    for (let i = from; i < until; i++) {
+      let difference = numbers[i]! - before;
       before += difference;
+      for (; difference >= 128; difference = Math.floor(difference / 128)) bytes[at++] = (difference % 128) | 128;
+      bytes[at++] = difference;
     }
+    this.at = at;
   }
 
   get length(): number {

@@ -55,11 +55,13 @@ export class RangePages extends PositionSet {
 
   /** Writes a page into `writer`, which it resets first. @returns false if no range begins in the page */
   writePage(writer: VarintWriter, page: number): boolean {
-    const start = page * PAGE_POSITIONS;
-    const numbers = this.toRanges(this.indexOfPage(page), this.indexOfPage(page + 1));
+    let before = page * PAGE_POSITIONS;
     writer.start();
-    writer.differences(start, numbers);
-    return numbers.length > 0;
+    this.eachSlice(this.indexOfPage(page), this.indexOfPage(page + 1), (numbers, start, end) => {
+      writer.differences(before, numbers, start, end);
+      before = numbers[end - 1]!;
+    });
+    return writer.length > 0;
   }
 
   /**
