@@ -26,11 +26,15 @@ export class LiveDiff {
   private from = 0;
   private repairCount = -1;
 
-  /** Like `advance`, but compares only one part. Returns false if it has ended before `until`. */
+  /**
+   * Like `advance`, but compares only one part. Returns whether the sync may start in this step. After several parts,
+   * that takes another call, because the start and its commit are a long step themselves.
+   */
   advanceSome(replica: Compared, live: PositionSet, until: number, cut: number): boolean {
-    const end = Math.min(until, replica.log.sliceEnd?.(this.from, PART_RANGES_MAX) ?? until);
+    const { from } = this;
+    const end = Math.min(until, replica.log.sliceEnd?.(from, PART_RANGES_MAX) ?? until);
     this.advance(replica, live, end, cut);
-    return end === until;
+    return end === until && (from === 0 || from > until);
   }
 
   /**

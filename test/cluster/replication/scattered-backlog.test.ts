@@ -102,7 +102,10 @@ for (const isHalfSettled of [false, true]) {
       assertFewPasses(() => follower.onSync(part), 3 * FRAME_RANGES);
     }
     assert.equal(mirror.present(LAST).size, COUNT / 2, 'only the last frame changes the log');
-    assertFewPasses(() => follower.onSync({ ...whole, live: [] }));
+    assertFewPasses(() => {
+      follower.onSync({ ...whole, live: [] });
+      follower.compare(); // the next turn
+    });
 
     follower.setFetching(false);
     const batch = decodeFrame(encodeBatch(join, LAST, 1, COUNT, 0, Buffer.alloc(0)) as Buffer) as BatchFrame;
@@ -175,7 +178,7 @@ test('a long comparison takes several turns, and the batches of that time are ap
   send(1000);
   assert.deepEqual([follower.isFollowing, mirror.present(999).size], [false, 500]);
   finish();
-  assert.deepEqual([follower.isFollowing, told.wakes, mirror.last], [true, 9, 1000]);
+  assert.deepEqual([follower.isFollowing, told.wakes, mirror.last], [true, 10, 1000]); // ten parts, then the start
   assert.deepEqual(mirror.present(999).toRanges(), leader.log.live(499).toRanges());
   assert.deepEqual(mirror.wanted!.toRanges(), leader.log.live(999, null, 500).toRanges());
 });
