@@ -54,7 +54,8 @@ export class QueuePath {
   page(item: QueuedMessage): Chain | null {
     for (let i = 0; i < this.transient.length; i++) {
       const chain = this.transient[i]!;
-      if (chain.lastHanded < item.position) {
+      // A range that is being settled can reach beyond the end of the chain, and would take the message with it.
+      if (chain.lastHanded < item.position && !chain.isSettled(item.position)) {
         chain.add(item);
         return chain;
       }

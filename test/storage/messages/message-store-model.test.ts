@@ -310,6 +310,22 @@ const oneRangeInAnother: Operation[] = [
   { type: 'range', lane: 0, from: 0, length: 2 },
 ];
 
+/** Position 11 is paged while the range from 8 to 12 is being settled. */
+const pageIntoRange: Operation[] = [
+  { type: 'append', count: 6, lane: 0, bytes: 0 },
+  { type: 'append', count: 3, lane: 1, bytes: 0 },
+  { type: 'page', count: 1, lane: 1, back: 5 },
+  { type: 'read', lane: 0, from: 0, count: 1 },
+  { type: 'append', count: 8, lane: 0, bytes: 0 },
+  { type: 'turns', count: 1 },
+  { type: 'forget' },
+  { type: 'range', lane: 1, from: 0, length: 4 },
+  { type: 'append', count: 1, lane: 0, bytes: 0 },
+  { type: 'page', count: 1, lane: 1, back: 16 },
+  { type: 'turns', count: 2 },
+  { type: 'read', lane: 1, from: 0, count: 1 },
+];
+
 test('every stored message survives a crash at any moment, settled ones stay gone, counts are exact', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(operation, { maxLength: 60, size: 'max' }), async (operations) => {
@@ -320,7 +336,7 @@ test('every stored message survives a crash at any moment, settled ones stay gon
     }),
     {
       numRuns: Number(process.env['STORAGE_RUNS'] ?? 150),
-      examples: [[rangesOfTwoLanes], [oneRangeInAnother]],
+      examples: [[rangesOfTwoLanes], [oneRangeInAnother], [pageIntoRange]],
       interruptAfterTimeLimit: 60_000,
       markInterruptAsFailure: false,
     },
