@@ -120,7 +120,8 @@ for (const type of ['quorum', 'classic']) {
         const before = own[i - 1];
         if (before === undefined || kills.some(({ from, to }) => from <= next.began && to >= before.began)) continue;
         const delayMs = before.body === next.body ? Math.min(DELAY_MAX_MS, DELAY_MIN_MS * 2 ** before.count) : 0;
-        assert.ok(next.began - before.ended >= delayMs - ROUNDING_MS, `too early: ${JSON.stringify([before, next])}`);
+        const facts = JSON.stringify({ before, next, kills });
+        assert.ok(next.began - before.ended >= delayMs - ROUNDING_MS, `too early: ${facts}`);
         if (delayMs > 0) retries++;
       }
     }

@@ -203,6 +203,25 @@ for (const [fault, strike] of Object.entries({
         [1, 1],
       ]);
     });
+
+    for (const [plan, type] of [
+      [QUORUM, 'returned'],
+      [MIRRORED, 'all'],
+    ] as const) {
+      test(`a nack in a ${plan.type} queue is delayed and counted once if ${fault} after ${afterMs} ms`, async () => {
+        const policy = { ...plan.policy, 'delayed-retry-type': type, 'delayed-retry-min': LONG_MS };
+        const life = await Life.begin(3, { ...plan, policy });
+        const node = life.others[0]!;
+        const worker = await life.take(node);
+        const startMs = life.world.nowMs;
+        worker.settle(SettleOutcome.requeue);
+        if (afterMs > 0) await life.world.live(afterMs);
+        strike(life, node);
+        await life.until(() => worker.counts.length === 2);
+        assert.deepEqual(worker.counts[1], [1, 0]);
+        assert.ok(life.world.nowMs - startMs > 0.9 * LONG_MS);
+      });
+    }
   }
 }
 
@@ -223,22 +242,38 @@ for (const waitMs of [1, ANSWER_EVERY_MS / 2]) {
   });
 }
 
+/** The worker of one follower fails, and the message goes to the worker of the other follower. */
+async function passOn(first: number, second: number): Promise<{ life: Life; failing: Worker; next: Worker }> {
+  const life = await Life.begin(3, QUORUM);
+  const { leader, others } = life;
+  const failing = await life.take(others[first]!);
+  const next = new Worker(life, others[second]!);
+  await life.world.live(20);
+  life.world.network.block(leader.name, others[first]!.name); // the answer is lost
+  failing.pause();
+  failing.settle(SettleOutcome.requeue, FAILED);
+  await life.until(() => next.counts.length === 1);
+  return { life, failing, next };
+}
+
 for (const [first, second] of [
   [0, 1],
   [1, 0],
 ] as const) {
   test(`a repeated failure of node ${first} does not take the message from its next holder`, async () => {
-    const life = await Life.begin(3, QUORUM);
-    const { leader, others } = life;
-    const failing = await life.take(others[first]!);
-    const next = new Worker(life, others[second]!);
-    await life.world.live(20);
-    life.world.network.block(leader.name, others[first]!.name); // the answer is lost
-    failing.pause();
-    failing.settle(SettleOutcome.requeue, FAILED);
-    await life.until(() => next.counts.length === 1);
-    leader.kill();
+    const { life, failing, next } = await passOn(first, second);
+    life.leader.kill();
     await life.world.live(1500);
     assert.deepEqual([failing.counts, next.counts], [[[0, 0]], [[1, 1]]]);
+  });
+
+  test(`a repeated failure of node ${first} does not hide the failure of the next holder`, async () => {
+    const { life, next } = await passOn(first, second);
+    life.leader.kill();
+    const startMs = life.world.nowMs;
+    next.settle(SettleOutcome.requeue, life.delay(life.others[second]!));
+    await life.until(() => next.counts.length === 2);
+    assert.deepEqual(next.counts[1], [2, 1]); // the first failure was not stored, so it counts only as a return
+    assert.ok(life.world.nowMs - startMs > 0.9 * LONG_MS);
   });
 }

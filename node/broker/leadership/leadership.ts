@@ -71,8 +71,8 @@ export class Leadership implements DeadlineItem {
   private readonly unsure = new Set<string>();
   /** The latest claim of each holder. */
   private readonly claims = new Map<HolderId, readonly HeldMessage[]>();
-  /** By holder: the claimed messages that its client has returned. Another client may hold them by now. */
-  private readonly returned = new Map<HolderId, PositionSet>();
+  /** By holder and position: the delivery counts of the claimed messages that its client has returned. */
+  private readonly returned = new Map<HolderId, Map<number, number>>();
   private claimCount = 0;
   /** Each call of `next` compares some claims. Null outside of that work. */
   private comparison: Iterator<void> | null = null;
@@ -157,12 +157,21 @@ export class Leadership implements DeadlineItem {
     return true;
   }
 
-  /** Records that a holder claims `count` messages only to requeue them. Any other claim takes precedence. */
-  onReturned(holder: HolderId, position: number, count: number): void {
+  /**
+   * Records that a holder claims `count` messages only to requeue them.
+   * @param deliveryCount is named only by a repeated requeue. Any other answers the latest delivery
+   */
+  onReturned(holder: HolderId, position: number, count: number, deliveryCount = Number.MAX_SAFE_INTEGER): void {
     if (this.state !== 'gathering') return;
-    const returned = this.returned.get(holder) ?? new PositionSet();
-    returned.add(position, position + count - 1);
+    const returned = this.returned.get(holder) ?? new Map<number, number>();
+    for (let i = 0; i < count && returned.size < CLAIMS_MAX; i++) returned.set(position + i, deliveryCount);
     this.returned.set(holder, returned);
+  }
+
+  /** Returns whether `holder` has returned a message that `other` still holds, or has returned later (rule 33). */
+  private yieldsTo(holder: HolderId, other: HolderId, position: number): boolean {
+    const count = this.returned.get(holder)?.get(position);
+    return count !== undefined && count <= (this.returned.get(other)?.get(position) ?? Number.POSITIVE_INFINITY);
   }
 
   /** Chooses between two epochs that used one position. Returns false if the log has the message of `other`. */
@@ -240,7 +249,7 @@ export class Leadership implements DeadlineItem {
         if (epoch !== claim.epoch) claim = { epoch, holder };
         positions.add(position, position);
         const other = claims.get(position);
-        if (other?.epoch === epoch && this.returned.get(holder)?.has(position) === true) continue;
+        if (other?.epoch === epoch && this.yieldsTo(holder, other.holder, position)) continue;
         if (other === undefined || this.isNewer(epoch, other.epoch, position)) claims.set(position, claim);
       }
     }

@@ -24,7 +24,7 @@ import {
   SettleOutcome,
   type SubscribeRequest,
 } from '../queue/queue.ts';
-import { isRejectRetried } from '../queue/requeue/retry-rules.ts';
+import { isRejectRetried, isReturnDelayed } from '../queue/requeue/retry-rules.ts';
 import type { QueueClient } from './queue-client.ts';
 import { RemoteHolder } from './remote-holder.ts';
 import type { RemoteAsker } from './remote-leader.ts';
@@ -32,6 +32,9 @@ import { RemoteSettles } from './remote-settles.ts';
 
 /** Above this number of unanswered settles, consumers without acknowledgements use up their windows and wait. */
 export const UNANSWERED_SETTLES_MAX = 100_000;
+
+/** Leaves the message as it is. A requeue needs a change to be repeated, and so to keep its delay (rule 33). */
+const EMPTY_CHANGE: Modification = { isFailed: false, annotations: null };
 
 export class RemoteHolders {
   private readonly queue: QueueClient;
@@ -213,6 +216,7 @@ export class RemoteHolders {
       this.settle(holder, epoch, position, SettleOutcome.requeue, FAILURE); // only this can be repeated (rule 33)
       return;
     }
+    if (outcome === SettleOutcome.requeue && isReturnDelayed(this.queue.settings.retry, false)) change ??= EMPTY_CHANGE;
     const known = this.holders.get(holder);
     if (known === undefined || known.held.get(position) !== epoch) return;
     const deliveryCount = known.take(position);

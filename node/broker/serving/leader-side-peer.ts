@@ -327,7 +327,7 @@ export class LeaderSidePeer implements QueueRequestHandler, HoldingNode, Publish
     if (leadership !== null && !leadership.isOpen) {
       const holder = this.holders.get(holderId);
       if (holder !== undefined && outcome === SettleOutcome.requeue)
-        leadership.onReturned(holder.localId, position, count);
+        leadership.onReturned(holder.localId, position, count, change?.deliveryCount);
       this.whenOpen(leadership, () =>
         this.onSettle(queueId, number, holderId, epoch, position, outcome, count, change),
       );

@@ -69,12 +69,13 @@ export class Requeuer {
     const { settings, typeRules, countsReturns } = contents;
     const { cluster } = this.context;
     item.isRedelivered = true;
-    // A repetition of a return that was counted keeps its due time (rule 33).
-    if (cause === 'spared' || (change?.deliveryCount !== undefined && change.deliveryCount < item.deliveryCount)) {
+    // A repeated return names its delivery. If it was counted, it keeps its due time (rule 33).
+    const answered = change?.deliveryCount ?? item.deliveryCount;
+    if (cause === 'spared' || answered < item.deliveryCount) {
       contents.lanes.requeue(item);
       return;
     }
-    item.deliveryCount = Math.min(item.deliveryCount + 1, COUNT_MAX);
+    item.deliveryCount = Math.min(answered + 1, COUNT_MAX);
     if (item.deliveryCount >= WATCHED_COUNT) {
       this.loopDetector ??= new LoopDetector(item.deliveryCount);
       this.loopDetector.onRequeue(item.deliveryCount, by, contents.timeMs);

@@ -16,13 +16,18 @@ export type ReturnCause = 'requeued' | 'restored' | ReleaseCause;
 /** The largest random addition to an exponential delay. It spreads the retries of messages that failed together. */
 const JITTER_SHARE = 0.2;
 
+/** Returns whether these settings delay a failure, or a return that is not a failure. */
+export function isReturnDelayed(retry: RetrySettings | null, isFailure: boolean): boolean {
+  return retry !== null && retry.type !== (isFailure ? 'returned' : 'failed');
+}
+
 /**
  * Returns the delay of a message whose counts include this return, or 0 if it is not delayed.
  * @param random a number from 0 to 1
  */
 export function retryDelayMs(retry: RetrySettings, item: QueuedMessage, isFailure: boolean, random: number): number {
-  const { type, minMs, maxMs, backoff } = retry;
-  if (type === (isFailure ? 'returned' : 'failed')) return 0;
+  const { minMs, maxMs, backoff } = retry;
+  if (!isReturnDelayed(retry, isFailure)) return 0;
   const factor =
     backoff === 'linear' ? Math.max(1, item.failedCount) : 2 ** (item.deliveryCount - 1) * (1 + JITTER_SHARE * random);
   return Math.min(Math.floor(minMs * factor), maxMs);
