@@ -210,12 +210,16 @@ export class Replica implements ReplicaLogListener {
     this.evict();
   }
 
+  get isShared(): boolean {
+    return this.owner?.isAlone !== true;
+  }
+
   /**
    * Called when the store begins to write a batch. Without other replicas, that write alone commits the operations, so
    * they are applied now. Messages that are already settled are then never written, and neither are their settles.
    */
   onWriting(): void {
-    if (this.owner?.isAlone === true) this.applyUpTo(this.last);
+    if (!this.isShared) this.applyUpTo(this.last);
   }
 
   private applyUpTo(position: number): void {

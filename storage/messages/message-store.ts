@@ -1,7 +1,7 @@
 /**
  * The interface between the broker and a store of messages.
  *
- * There is one store per node and one log per queue. Everything that happens to all queues in one turn is
+ * There is one store per node and one log per queue. Everything that happens to these logs in one turn is
  * written in one commit, which makes transactions atomic. Calls only record changes; the store writes them at
  * the end of the turn, or when the current commit has ended. Calls on the data plane are synchronous and
  * return no promises. Callbacks never run inside the call that caused them.

@@ -139,6 +139,10 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
     return chains.every((chain) => !chain.isCountRough && (chain.isSurveyed || chains.length === 1));
   }
 
+  get isIndependent(): boolean {
+    return this.listener.isShared === true && !this.isRemoved;
+  }
+
   get isGrowing(): boolean {
     if (this.pendingBytes === 0 || this.isRemoved) return false;
     let bytes = 0;

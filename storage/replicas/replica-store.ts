@@ -92,6 +92,8 @@ export interface SyncStart {
 }
 
 export interface ReplicaLogListener {
+  /** True if this disk does not decide alone what is committed, so that no transaction is atomic by one write to it. */
+  readonly isShared?: boolean;
   /**
    * Called when a commit begins. This is the only callback that may call the log, and the commit includes those calls.
    * Stores in memory do not call it.
