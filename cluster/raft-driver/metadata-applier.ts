@@ -25,6 +25,8 @@ import { NotifiedView } from './notified-view.ts';
 /** Limits of one slice, each about 2 ms of work. A turn processes one slice. */
 const COMMANDS_PER_TURN = 100;
 const CHANGES_PER_TURN = 200;
+/** The listeners open a log for each new queue, which is much more work than another change. */
+const NEW_QUEUES_PER_TURN = 25;
 /**
  * Maximum number of entries in one turn. It is low because each entry is also answered, and its client may send the
  * next declaration immediately.
@@ -241,6 +243,8 @@ export class MetadataApplier implements Flushable {
 
   private notifySome(long: LongApplication, changes: readonly Change[]): void {
     const slice = changes.slice(long.notifiedCount, long.notifiedCount + CHANGES_PER_TURN);
+    const excess = slice.filter(({ table, before }) => table === 'queues' && before === null)[NEW_QUEUES_PER_TURN];
+    if (excess !== undefined) slice.length = slice.indexOf(excess);
     long.notifiedCount += slice.length;
     for (const change of slice) this.view.show(change);
     if (long.notifiedCount === changes.length) this.view.showAll();

@@ -192,7 +192,10 @@ test('a batch in parts takes effect as a whole, in slices, and later changes wai
   assert.ok(turns > 20, `${turns} turns`);
   assert.equal(driver.view.queueCount('/'), 1999);
   const slices = told.slice(before, -1);
-  assert.ok(slices.every(({ changes }) => changes.length <= 200));
+  assert.ok(
+    slices.every(({ changes }) => changes.length <= 25),
+    'few new queues in each turn',
+  );
   assert.equal(new Set(slices.map(({ index }) => index)).size, 1);
   assert.equal(
     slices.reduce((sum, { changes }) => sum + changes.length, 0),
