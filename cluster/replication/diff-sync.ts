@@ -10,6 +10,7 @@
  * `Replica.startSync` is the follower's side of a diff sync.
  */
 import { PositionSet } from '../../proto/base/position-set.ts';
+import type { ReturnPages } from '../../proto/entry/return-row.ts';
 import { encodeFrame, type JoinFrame, LIST_ITEMS_MAX, ReplicationKind } from '../../proto/peer/replication-frames.ts';
 import { EpochHistory } from './epoch-history.ts';
 import { PUBLISHERS_MAX } from './publisher-table.ts';
@@ -88,18 +89,18 @@ function syncFrames(replica: Replica, join: JoinFrame, cut: number): Buffer[] {
   const position = replica.watermark;
   const live = liveAt(replica, position);
   const publishers = replica.publishers.all(position);
-  const counts = replica.log.counts(position);
+  const returns = groupByFrame(replica.log.counts(position));
   const { queueId, epoch, feedId } = join;
-  const pairsMax = 2 * LIST_ITEMS_MAX;
   const parts = Math.max(
-    1,
     Math.ceil(live.rangeCount / LIST_ITEMS_MAX),
-    Math.ceil(counts.length / pairsMax),
+    returns.length,
     Math.ceil(publishers.length / PUBLISHERS_MAX),
   );
   const history = replica.history.upTo(position);
   const frames: Buffer[] = [];
+  const counts: number[] = []; // one list for all frames, because new memory is what takes the time here
   for (let part = 0; part < parts; part++) {
+    flattenInto(counts, returns[part] ?? []);
     frames.push(
       encodeFrame({
         kind: ReplicationKind.sync,
@@ -112,11 +113,32 @@ function syncFrames(replica: Replica, join: JoinFrame, cut: number): Buffer[] {
         history,
         live: live.toRanges(part * LIST_ITEMS_MAX, (part + 1) * LIST_ITEMS_MAX),
         publishers: publishers.slice(part * PUBLISHERS_MAX, (part + 1) * PUBLISHERS_MAX),
-        counts: counts.slice(part * pairsMax, (part + 1) * pairsMax),
+        counts,
       }),
     );
   }
   return frames;
+}
+
+/** Returns the pages for each frame. There is at least one frame. */
+function groupByFrame(pages: ReturnPages): ReturnPages[] {
+  const groups: (readonly number[])[][] = [[]];
+  let numberCount = 0;
+  for (const page of pages) {
+    numberCount += page.length;
+    if (numberCount > 2 * LIST_ITEMS_MAX) {
+      groups.push([]);
+      numberCount = page.length;
+    }
+    groups.at(-1)!.push(page);
+  }
+  return groups;
+}
+
+function flattenInto(numbers: number[], pages: ReturnPages): void {
+  let length = 0;
+  for (const page of pages) for (let at = 0; at < page.length; at++) numbers[length++] = page[at]!;
+  numbers.length = length;
 }
 
 /** Returns the live positions up to `position`. Holes count as live until their settle is committed (rule 31). */

@@ -26,3 +26,6 @@ export function applyReturnRow(item: QueuedMessage, row: ReturnRow | null): void
   item.failedCount = row[2];
   item.dueAtMs = row[3];
 }
+
+/** Rows in order of position, one after the other, in short lists. The lists belong to their table: use them at once. */
+export type ReturnPages = readonly (readonly number[])[];

@@ -24,7 +24,7 @@ export class VarintWriter {
 
   number(value: number): void {
     while (value >= 128) {
-      this.byte((value % 128) | 128);
+      this.byte((value & 127) | 128); // exact up to 2^53, and much faster than `%` above 2^31
       value = Math.floor(value / 128);
     }
     this.byte(value);

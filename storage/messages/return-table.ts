@@ -2,7 +2,7 @@
  * The rows of the live messages of one queue that have returned to their positions (see return-row). They are grouped
  * in pages of 64 positions, so that a row needs no object in memory and no key on disk. Pure.
  */
-import { RETURN_ROW_LENGTH, type ReturnRow, returnRowAt } from '../../proto/entry/return-row.ts';
+import { RETURN_ROW_LENGTH, type ReturnPages, type ReturnRow, returnRowAt } from '../../proto/entry/return-row.ts';
 
 export const RETURN_PAGE_POSITIONS = 64;
 /**
@@ -55,7 +55,19 @@ export class ReturnTable {
       else differing.push(rows.slice(from, until));
     }
     for (const page of this.pages.keys()) if (!equalPages.has(page)) this.dropIn(page, 0, last);
-    for (const part of differing) this.putAll(part);
+    for (const part of differing) this.putPage(part);
+  }
+
+  /** Adds rows of one page. If that page is new, the list becomes the page. */
+  private putPage(rows: number[]): void {
+    const page = pageOf(rows[0]!);
+    const size = this.size + rows.length / RETURN_ROW_LENGTH;
+    if (this.pages.has(page) || size > RETURN_ROWS_MAX) this.putAll(rows);
+    else {
+      this.size = size;
+      this.pages.set(page, rows);
+      this.changed(page);
+    }
   }
 
   /** Drops the rows from `first` to `last`, except those that `isKept` accepts. Returns whether it has dropped any. */
@@ -84,25 +96,25 @@ export class ReturnTable {
     if (rows.length === 0) this.pages.delete(page);
   }
 
-  /** Returns the rows up to a position, one after the other and in order. */
-  upTo(last: number): number[] {
-    const all = new Array<number>(this.size * RETURN_ROW_LENGTH);
-    let length = 0;
+  /** Returns the rows up to a position. Whole pages are not copied, because there can be millions of rows. */
+  upTo(last: number): ReturnPages {
+    const found: number[][] = [];
     for (const page of Float64Array.from(this.pages.keys()).sort()) {
       const rows = this.pages.get(page)!;
       const end = indexOf(rows, last + 1);
-      for (let at = 0; at < end; at++) all[length++] = rows[at]!;
+      if (end > 0) found.push(end === rows.length ? rows : rows.slice(0, end));
     }
-    all.length = length;
-    return all;
+    return found;
   }
 }
 
 /** Returns the field `delayedBelow` of a RecoveredLane, if any of these rows has a due time. */
-export function delayedPart(rows: readonly number[]): { readonly delayedBelow?: number } {
-  for (let at = rows.length - RETURN_ROW_LENGTH; at >= 0; at -= RETURN_ROW_LENGTH) {
-    const [position, , , dueAtMs] = returnRowAt(rows, at);
-    if (dueAtMs !== 0) return { delayedBelow: position + 1 };
+export function delayedPart(pages: ReturnPages): { readonly delayedBelow?: number } {
+  for (const rows of pages.toReversed()) {
+    for (let at = rows.length - RETURN_ROW_LENGTH; at >= 0; at -= RETURN_ROW_LENGTH) {
+      const [position, , , dueAtMs] = returnRowAt(rows, at);
+      if (dueAtMs !== 0) return { delayedBelow: position + 1 };
+    }
   }
   return {};
 }

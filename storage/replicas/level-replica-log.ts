@@ -19,7 +19,7 @@ import {
   OperationKind,
   type PublisherRow,
 } from '../../proto/entry/operation.ts';
-import type { ReturnRow } from '../../proto/entry/return-row.ts';
+import type { ReturnPages, ReturnRow } from '../../proto/entry/return-row.ts';
 import type { CommitSource } from '../database/database.ts';
 import type { WriteBatch } from '../database/key-value.ts';
 import { POSITION_MAX, Prefix, persistentHead, queueKey } from '../database/message-keys.ts';
@@ -393,7 +393,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
     this.upkeep.whenCounted(done);
   }
 
-  counts(until: number): readonly number[] {
+  counts(until: number): ReturnPages {
     return this.tables.returns?.upTo(until) ?? [];
   }
 

@@ -12,7 +12,7 @@ import { entryBytes, hasParts, writeEntry } from '../../proto/entry/entry-codec.
 import { NO_PARTS } from '../../proto/entry/message.ts';
 import { type Operation, OperationKind } from '../../proto/entry/operation.ts';
 import type { QueuedMessage } from '../../proto/entry/queued-message.ts';
-import { type ReturnRow, returnRowOf } from '../../proto/entry/return-row.ts';
+import { type ReturnPages, type ReturnRow, returnRowOf } from '../../proto/entry/return-row.ts';
 import type { LeftMessages, MemoryMessageStore } from '../messages/memory-message-store.ts';
 import { ReturnTable } from '../messages/return-table.ts';
 import { transientEntries } from './carried.ts';
@@ -245,7 +245,7 @@ class MemoryReplicaLog implements ReplicaLog {
     return sums.lanes;
   }
 
-  counts(until: number): readonly number[] {
+  counts(until: number): ReturnPages {
     return this.returns.upTo(until);
   }
 

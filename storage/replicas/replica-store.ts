@@ -13,7 +13,7 @@
 import type { PositionSet } from '../../proto/base/position-set.ts';
 import type { EpochStart, Operation, PublisherRow } from '../../proto/entry/operation.ts';
 import type { QueuedMessage } from '../../proto/entry/queued-message.ts';
-import type { ReturnRow } from '../../proto/entry/return-row.ts';
+import type { ReturnPages, ReturnRow } from '../../proto/entry/return-row.ts';
 
 /** A message that one replica sends to another. */
 export interface ReplicaEntry {
@@ -210,8 +210,8 @@ export interface ReplicaLog {
    * include messages that were settled by position.
    */
   lanes(): readonly ReplicaLane[];
-  /** Returns the rows of returned messages at or below `until`, one after the other and in order (see return-row). */
-  counts(until: number): readonly number[];
+  /** Returns the rows of returned messages at or below `until`. */
+  counts(until: number): ReturnPages;
   /**
    * Reads messages. Reads are answered in order.
    * @param bytesMax approximate limit

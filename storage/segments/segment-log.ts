@@ -225,7 +225,7 @@ export class SegmentLog implements StreamLog {
     return count === 0 ? [] : [{ lane: 0, count, bodyBytes, persistentCount: count, persistentBytes: bodyBytes }];
   }
 
-  counts(): readonly number[] {
+  counts(): [] {
     return [];
   }
 

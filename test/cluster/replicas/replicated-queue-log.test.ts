@@ -377,7 +377,7 @@ test('the reads and claims of the next leader have the counts and due times', as
   log.settle(claimed[0]!);
   log.settle(claimed[1]!);
   await bench.committed();
-  assert.deepEqual(bench.replica!.log.counts(99), []);
+  assert.deepEqual(bench.replica!.log.counts(99).flat(), []);
 });
 
 test('a read has the last requeue before that is committed', async () => {
@@ -390,7 +390,7 @@ test('a read has the last requeue before that is committed', async () => {
   await turns(3);
   giveBack(bench, item, 2000);
   assert.deepEqual(await rowsOf(bench), [[0, 4, 2, 2000]]);
-  assert.deepEqual(bench.replica!.log.counts(99), []);
+  assert.deepEqual(bench.replica!.log.counts(99).flat(), []);
 });
 
 test('waiting requeues share operations of a limited size, and a settled message needs none', () => {
@@ -417,5 +417,5 @@ test('a requeue is not in the log while a node could not read it', async () => {
   bench.mayRequeue = true;
   giveBack(bench, item, 1000);
   await bench.committed();
-  assert.deepEqual(bench.replica!.log.counts(99), [0, 4, 2, 1000]);
+  assert.deepEqual(bench.replica!.log.counts(99).flat(), [0, 4, 2, 1000]);
 });

@@ -14,7 +14,19 @@ function written(number: number): Buffer {
 }
 
 test('numbers up to 2^53 - 1 are decoded, larger and incomplete ones are refused', () => {
-  for (const number of [0, 1, 127, 128, 16_383, 16_384, 2 ** 32, 2 ** 49, Number.MAX_SAFE_INTEGER]) {
+  for (const number of [
+    0,
+    1,
+    127,
+    128,
+    16_383,
+    16_384,
+    2 ** 31 + 5,
+    2 ** 32,
+    2 ** 41 + 12_345,
+    2 ** 49,
+    Number.MAX_SAFE_INTEGER,
+  ]) {
     const bytes = written(number);
     assert.equal(new VarintReader(bytes, 0).number(), number);
     assert.throws(() => new VarintReader(bytes.subarray(0, -1), 0).number(), RangeError);

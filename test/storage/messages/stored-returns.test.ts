@@ -219,7 +219,7 @@ test('a queue that gains replicas keeps its rows, also after a restart', async (
     await bench.written();
     bench.giveBack(items[1]!);
   });
-  assert.deepEqual(disk.log.counts(9), [1, 2, 1, DUE_MS]);
+  assert.deepEqual(disk.log.counts(9).flat(), [1, 2, 1, DUE_MS]);
   await disk.written();
   const { entries } = await (await disk.crash(true)).read(0, 9, 1000);
   assert.deepEqual(
@@ -264,7 +264,7 @@ test('a synchronisation changes only the pages that differ from those of the lea
   table.putAll(rowsOf([1, 1, 1, 0, 1, 1]));
   table.changedPages.clear();
   table.replaceUpTo(4 * RETURN_PAGE_POSITIONS, rowsOf([1, 2, 0, 1, 1]));
-  assert.deepEqual(table.upTo(Infinity), rowsOf([1, 2, 0, 1, 1, 1]));
+  assert.deepEqual(table.upTo(Infinity).flat(), rowsOf([1, 2, 0, 1, 1, 1]));
   assert.deepEqual(table.changedPages, new Set([1, 2, 3]));
 });
 
@@ -276,14 +276,14 @@ test('a table drops and replaces rows as a plain list does', () => {
   const property = fc.property(positions, positions, position, position, (own, added, first, last) => {
     const table = new ReturnTable();
     const check = (expected: number[]) =>
-      assert.deepEqual([table.size, table.upTo(Infinity)], [expected.length, rowsOf(expected)]);
+      assert.deepEqual([table.size, table.upTo(Infinity).flat()], [expected.length, rowsOf(expected)]);
     table.putAll(rowsOf(own));
     table.drop(first, last, isOdd);
     check(own.filter((at) => at < first || at > last || isOdd(at)));
     const leaders = [...new Set([...own.slice(1), ...added])].filter((at) => at <= last);
     table.replaceUpTo(last, rowsOf(leaders));
     check([...leaders, ...own.filter((at) => at > last)]);
-    assert.deepEqual(table.upTo(last), rowsOf(leaders));
+    assert.deepEqual(table.upTo(last).flat(), rowsOf(leaders));
   });
   fc.assert(property, { seed: 1, numRuns: 1000 });
 });

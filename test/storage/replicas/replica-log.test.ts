@@ -95,7 +95,7 @@ for (const [name, open] of DISKS) {
     assert.deepEqual(found, [[1], [4, 2, 1, 0], [7, 3, 0, 900]]);
     disk.log.endSync(NOTHING);
     disk.log.settle(0, 9);
-    assert.deepEqual([disk.log.live(99).toRanges(), disk.log.counts(99), disk.log.lanes()], [[], [], []]);
+    assert.deepEqual([disk.log.live(99).toRanges(), disk.log.counts(99).flat(), disk.log.lanes()], [[], [], []]);
   });
 
   test(`${name}: a message with a body in separate parts is counted with its whole size`, async () => {

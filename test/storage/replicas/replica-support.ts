@@ -298,7 +298,10 @@ export function seen(log: ReplicaLog): Seen {
 
 /** Returns the rows of live messages. A start drops the others. */
 export function liveCounts(log: ReplicaLog): number[] {
-  return log.counts(1_000_000).filter((_, at, rows) => log.isLive(rows[at - (at % RETURN_ROW_LENGTH)]!));
+  return log
+    .counts(1_000_000)
+    .flat()
+    .filter((_, at, rows) => log.isLive(rows[at - (at % RETURN_ROW_LENGTH)]!));
 }
 
 export function texts(entries: readonly StoredEntry[]): string[] {

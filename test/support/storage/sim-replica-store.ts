@@ -12,7 +12,7 @@ import { PositionSet } from '../../../proto/base/position-set.ts';
 import { RecordReader } from '../../../proto/entry/entry-codec.ts';
 import { NO_PARTS } from '../../../proto/entry/message.ts';
 import { type EpochStart, Operation, OperationKind, type PublisherRow } from '../../../proto/entry/operation.ts';
-import { RETURN_ROW_LENGTH, type ReturnRow, returnRowAt } from '../../../proto/entry/return-row.ts';
+import { RETURN_ROW_LENGTH, type ReturnPages, type ReturnRow, returnRowAt } from '../../../proto/entry/return-row.ts';
 import { LaneSums, laneOf } from '../../../storage/replicas/lane-sums.ts';
 import type {
   RecoveredReplica,
@@ -358,9 +358,9 @@ export class SimReplicaLog implements ReplicaLog {
     return set;
   }
 
-  counts(until: number): readonly number[] {
+  counts(until: number): ReturnPages {
     const rows = [...this.state.counts.values()].filter(([position]) => position <= until);
-    return rows.sort((a, b) => a[0] - b[0]).flat();
+    return rows.sort((a, b) => a[0] - b[0]);
   }
 
   /**
