@@ -92,7 +92,7 @@ export interface SyncStart {
 }
 
 export interface ReplicaLogListener {
-  /** True if this disk does not decide alone what is committed, so that no transaction is atomic by one write to it. */
+  /** False if this is the only replica. Its writes must then stay in one commit with the rest of a transaction. */
   readonly isShared?: boolean;
   /**
    * Called when a commit begins. This is the only callback that may call the log, and the commit includes those calls.
