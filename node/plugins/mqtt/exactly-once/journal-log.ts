@@ -43,7 +43,7 @@ export class JournalLog implements Journal, ConsumerSink, PublisherSink {
   private readonly writes = new RingQueue<Write>();
   private firstSerial = 1;
   private deliveredSerial = 0;
-  private lastPosition = -1;
+  private last: Pick<JournalRecord, 'epoch' | 'position'> = { epoch: -1, position: -1 };
   /** Negative and random until the probe is written. */
   private generation = -randomInt(1, 2 ** 47);
   /** All records so far, while the log opens. */
@@ -146,14 +146,25 @@ export class JournalLog implements Journal, ConsumerSink, PublisherSink {
   onDelivery(_holder: HolderId, epoch: number, position: number, message: Message): void {
     if (this.isClosed) return;
     const record = readRecord(epoch, position, message);
+    if (this.generation >= 0 && record.generation > this.generation) this.fail('another connection has taken it over');
+    else if (this.loaded === null && position <= this.last.position && epoch <= this.last.epoch)
+      this.onRepeated(record);
+    else this.onNew(record);
+  }
+
+  /** The leader has taken the records back while this node was silent, and has ignored their settles since then. */
+  private onRepeated(record: JournalRecord): void {
+    const isInWrites = record.generation === this.generation && record.serial >= this.firstSerial;
+    if (!isInWrites) this.table.discardIfObsolete(record);
+  }
+
+  private onNew(record: JournalRecord): void {
     const isOwn = record.generation === this.generation;
-    const isInOrder = position > this.lastPosition && (!isOwn || record.serial === ++this.deliveredSerial);
-    const isTakenOver = this.generation >= 0 && record.generation > this.generation;
-    if (!isInOrder || isTakenOver) {
-      this.fail(isTakenOver ? 'another connection has taken it over' : 'its queue has delivered records again');
+    if (record.position <= this.last.position || (isOwn && record.serial !== ++this.deliveredSerial)) {
+      this.fail('its queue has delivered records out of order');
       return;
     }
-    this.lastPosition = position;
+    this.last = record;
     this.loaded?.push(record);
     if (isOwn) this.writes.at(record.serial - this.firstSerial).record = record;
     else if (this.loaded === null) this.table.apply(record);

@@ -81,6 +81,12 @@ export class JournalTable {
     }
   }
 
+  /** Handles a record that was applied before. */
+  discardIfObsolete(record: JournalRecord): void {
+    const needed = record.kind === RecordKind.owner ? this.owner : this.rows.get(record.key);
+    if (needed?.stamp !== record.stamp) this.discard(record);
+  }
+
   remove(key: number): void {
     const row = this.rows.get(key);
     if (row === undefined) return;

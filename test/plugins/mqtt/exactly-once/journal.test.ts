@@ -10,7 +10,7 @@ import { JournalLog } from '../../../../node/plugins/mqtt/exactly-once/journal-l
 import { discardJournal } from '../../../../node/plugins/mqtt/exactly-once/journal-queue.ts';
 import { RecordKind, recordMessage } from '../../../../node/plugins/mqtt/exactly-once/journal-records.ts';
 import { ExactlyOnceStates } from '../../../../node/plugins/mqtt/exactly-once/states.ts';
-import { TwoBrokers } from '../../../broker/support/two-brokers.ts';
+import { NODE_B, TwoBrokers } from '../../../broker/support/two-brokers.ts';
 import { RecordingSink, World } from '../../../broker/support/world.ts';
 import { messageOf } from '../../../support/queues/test-bench.ts';
 import { connectionWith } from './model.ts';
@@ -73,20 +73,71 @@ test('a journal does not open while another connection consumes it or holds one 
   assert.deepEqual((await bench.open()).rows, []);
 });
 
-// If the older of two rows with one slot became the newer one, the other message would count as forwarded (rule Q2).
-test('rows keep their order and stamps when their connection ends while the link to the leader is broken', async () => {
+/** A journal that node A leads. */
+async function remoteJournal(onFailure: (text: string) => void = assert.fail) {
   const two = new TwoBrokers();
   for (const { metadata } of [two.a, two.b]) {
     metadata.view.put('cluster', { clusterId: 'c', name: 'n', featureLevel: FEATURE_LEVEL });
   }
-  await two.a.broker.internalQueues.declare('/', journalName('client'));
-  const open = async () => {
-    const log = new JournalLog(two.b.broker, two.b.broker.internalQueues.find('/', journalName('client'))!);
+  const queue = await two.a.broker.internalQueues.declare('/', journalName('client'));
+  const open = async (node = two.b) => {
+    const log = new JournalLog(node.broker, node.broker.internalQueues.find('/', journalName('client'))!);
     let rows: readonly JournalRow[] | null | undefined;
-    void log.open(two.b.identity(), assert.fail).then((found) => (rows = found));
+    void log.open(node.identity(), onFailure).then((found) => (rows = found));
     for (; rows === undefined; await nextTurn()) two.settle();
     return { log, rows };
   };
+  const whileBIsDown = async (work: () => unknown): Promise<void> => {
+    two.cut();
+    two.apply({ type: 'node-down', nodeId: NODE_B, incarnation: 1 });
+    two.settle();
+    await work();
+    two.apply({ type: 'node-up', nodeId: NODE_B, incarnation: 1 });
+    two.connect();
+    two.settle();
+  };
+  return { two, queue, open, whileBIsDown };
+}
+
+test('a connection goes on after its node was down, and the queue keeps exactly the needed records', async () => {
+  const { two, queue, open, whileBIsDown } = await remoteJournal();
+  const former = (await open()).log;
+  former.put(1, [10], () => {});
+  former.close();
+  const { log } = await open();
+  for (const key of [2, 3, 4]) log.put(key, [20], () => {});
+  two.settle();
+  let writtenCount = 0;
+  await whileBIsDown(() => {
+    log.forget(2);
+    log.put(3, [30], () => writtenCount++);
+    log.delete(4, () => writtenCount++);
+  });
+  assert.deepEqual([writtenCount, queue.readyCount, queue.unsettledCount], [2, 0, 3], 'two rows and the owner');
+  log.close();
+  assert.deepEqual(
+    (await open()).rows!.map(({ key, values }) => `${key}=${values}`),
+    ['1=10', '3=30'],
+  );
+});
+
+test('a connection whose journal was taken over while its node was down fails, and changes no row', async () => {
+  const failures: string[] = [];
+  const { two, open, whileBIsDown } = await remoteJournal((text) => failures.push(text));
+  const { log } = await open();
+  log.put(1, [10], () => {});
+  two.settle();
+  await whileBIsDown(async () => {
+    log.delete(1, () => assert.fail('the deletion is void'));
+    (await open(two.a)).log.close();
+  });
+  assert.match(failures.join(), /another connection has taken it over/);
+  assert.deepEqual((await open()).rows![0]?.values, [10]);
+});
+
+// If the older of two rows with one slot became the newer one, the other message would count as forwarded (rule Q2).
+test('rows keep their order and stamps when their connection ends while the link to the leader is broken', async () => {
+  const { two, open } = await remoteJournal();
   const { log } = await open();
   let stamp = -1;
   log.put(1, [7], (given) => (stamp = given));

@@ -1,6 +1,6 @@
 /**
- * Real processes are killed while MQTT and AMQP clients exchange numbered messages. Every MQTT client publishes and
- * subscribes to everything. Nothing may be lost, and QoS 2 delivers nothing twice.
+ * Real processes are killed or paused while MQTT and AMQP clients exchange numbered messages. Every MQTT client publishes
+ * and subscribes to everything. Nothing may be lost, and QoS 2 delivers nothing twice.
  */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
@@ -10,6 +10,7 @@ import { clientOf, control, LocalCluster } from '../../../clustered/support/loca
 import { WarrenProcess } from '../../../support/broker/warren-process.ts';
 import { temporaryFolder } from '../../../support/temporary-folder.ts';
 import { eventually, waitFor } from '../../../support/wait-for.ts';
+import { ApiClient } from '../../management/support/api.ts';
 import { numbersBelow } from './model.ts';
 import { note, ResumingClient } from './resuming-client.ts';
 
@@ -90,6 +91,29 @@ test('MQTT and AMQP clients on three nodes lose nothing when a node is killed, a
   await finish(clients, ofAmqp);
   for (const received of [ofAmqp, ...clients.map((client) => client.received)])
     await expectAll(received, 'amqp', await amqpCount, false);
+});
+
+test('the clients of a node that pauses stay connected, and QoS 2 repeats nothing', async (t) => {
+  const nodes = await new LocalCluster(t).start('--set', 'mqtt.prefetch=200');
+  const [paused, other] = [nodes[0]!, nodes[2]!];
+  await control(other, 'set_policy', 'replicated', '.*', '{"ha-mode":"all","ha-sync-mode":"automatic"}');
+  const { channel } = await clientOf(t, other);
+  await bindQueue(channel, 'all');
+  const ofAmqp = await consume(channel, 'all');
+  const clients = await startClients(t, () => nodes.map(({ ports }) => ports.mqtt));
+  for (const client of clients) client.startPublishing();
+  await progress(clients);
+  const api = new ApiClient(other.ports.management);
+  const isRunning = async () => (await api.ok('GET', `/api/nodes/${paused.nodeName}`)).running;
+  // The first pause moves the leaders away from this node, so the second one meets leaders that stay.
+  for (let pauses = 0; pauses < 2; pauses++) {
+    process.kill(paused.pid, 'SIGSTOP');
+    await eventually(false, isRunning).finally(() => process.kill(paused.pid, 'SIGCONT'));
+    await eventually(true, isRunning);
+    await progress(clients);
+  }
+  await finish(clients, ofAmqp);
+  for (const { id, connectionCount } of clients) assert.equal(connectionCount, 1, id);
 });
 
 test('a single node that is killed several times loses nothing, and QoS 2 repeats nothing', async (t) => {

@@ -15,6 +15,7 @@ export class ResumingClient {
   readonly id: string;
   readonly qos: 1 | 2;
   publishedCount = 0;
+  connectionCount = 0;
   isSubscribed = false;
   isPublishing = false;
   private readonly ports: () => readonly number[];
@@ -92,6 +93,7 @@ export class ResumingClient {
 
   private resume(): void {
     this.isConnected = true;
+    this.connectionCount++;
     if (!this.isSubscribed)
       this.send({ cmd: 'subscribe', messageId: WINDOW + 1, subscriptions: [{ topic: '#', qos: this.qos }] });
     for (const packet of this.inFlight.values())
