@@ -158,6 +158,10 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     return this.replica.watermark;
   }
 
+  get isShared(): boolean {
+    return this.role.replicas.length > 1;
+  }
+
   /** True if this is the only replica and no other can ever lead. Everything on this disk is then committed. */
   get isAlone(): boolean {
     return this.role.replicas.length === 1 && !this.role.isUncleanAllowed && !this.role.isShort;

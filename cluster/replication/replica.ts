@@ -51,6 +51,8 @@ export const COMMITTED_EPOCHS_MAX = 256;
 export interface ReplicaOwner {
   /** True if this node leads and there is no other replica, so that everything on its disk is committed. */
   readonly isAlone: boolean;
+  /** False if the queue has no other replica at present, even if it is not `isAlone`. */
+  readonly isShared: boolean;
   onStored(position: number): void;
   onRead(first: number, last: number, entries: readonly StoredEntry[]): void;
   onReadFailed(): void;
@@ -211,7 +213,7 @@ export class Replica implements ReplicaLogListener {
   }
 
   get isShared(): boolean {
-    return this.owner?.isAlone !== true;
+    return this.owner?.isShared !== false;
   }
 
   /**
@@ -219,7 +221,7 @@ export class Replica implements ReplicaLogListener {
    * they are applied now. Messages that are already settled are then never written, and neither are their settles.
    */
   onWriting(): void {
-    if (!this.isShared) this.applyUpTo(this.last);
+    if (this.owner?.isAlone === true) this.applyUpTo(this.last);
   }
 
   private applyUpTo(position: number): void {

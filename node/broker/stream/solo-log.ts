@@ -26,6 +26,7 @@ export class SoloLog implements LogWriter, ReplicaOwner {
   readonly replica: Replica;
   readonly epoch: number;
   readonly isAlone = true;
+  readonly isShared = false;
   onCommitted: (watermark: number) => void = () => {};
 
   constructor(store: SegmentStore, queueId: number, epoch: number) {

@@ -17,7 +17,7 @@ async function openDisk(): Promise<LevelReplicaDisk> {
 }
 
 /** Gives each of many replicas a message in one turn. `commits` gets the commit that stores it, counted from 1. */
-function publishToAll(disk: LevelReplicaDisk, count: number, bodyBytes: number, isAlone: (index: number) => boolean) {
+function publishToAll(disk: LevelReplicaDisk, count: number, bodyBytes: number, isSole: (index: number) => boolean) {
   const { database } = disk.store;
   const before = database.commits;
   const commits = Array.from({ length: count }, () => 0);
@@ -26,7 +26,7 @@ function publishToAll(disk: LevelReplicaDisk, count: number, bodyBytes: number, 
     const onStored = (): void => {
       commits[index] ||= database.commits - before;
     };
-    replica.owner = { isAlone: isAlone(index), onStored, onRead: () => {}, onReadFailed: () => {} };
+    replica.owner = { isAlone: false, isShared: !isSole(index), onStored, onRead: () => {}, onReadFailed: () => {} };
     replica.append(publish(0, true, 1, 0, bodyBytes));
   }
   return { commits, stored: () => until(() => !commits.includes(0)) };
