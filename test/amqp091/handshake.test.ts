@@ -208,6 +208,21 @@ test('connection.close ends the channels and the session, sends close-ok, and cl
   assert.equal(client.socket.isEnded, true);
 });
 
+test('connection.close gets one close-ok after five seconds if the deletion of its queues takes longer', async () => {
+  const client = await new TestClient().open();
+  let finishDeletion = (): void => {};
+  client.session.gate = new Promise((resolve) => (finishDeletion = resolve));
+  client.send(0, { name: 'connection.close', replyCode: 200, replyText: 'bye', classId: 0, methodId: 0 });
+  client.timers.advance(4999);
+  assert.deepEqual(await client.names(), []);
+  client.timers.advance(1);
+  assert.deepEqual([await client.names(), client.socket.isDestroyed], [['0 connection.close-ok'], false]);
+  finishDeletion();
+  assert.deepEqual([await client.names(), client.session.isClosed], [[], true]);
+  client.timers.advance(5000);
+  assert.equal(client.socket.isEnded, true);
+});
+
 test('a forced close sends 320, and closes the socket after five seconds without close-ok', async () => {
   const client = await new TestClient().open();
   const [connection] = client.broker.open;

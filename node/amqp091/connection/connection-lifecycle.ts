@@ -133,10 +133,12 @@ export class ConnectionLifecycle {
     if (this.state !== 'draining') return;
     this.connection.context.log.info(`${this.connection.name}: closed by the client`);
     this.setState('ended');
-    this.setTimer(CLOSE_TIMEOUT_MS, () => this.connection.socket.destroy());
-    // Exclusive and unused auto-delete queues are deleted before close-ok is sent (behaviours 75, 76).
-    await this.connection.releaseAll();
-    await new Promise<void>((resolve) => this.connection.channelSet.leftQueues.whenGone(resolve));
+    // Exclusive and unused auto-delete queues are deleted before close-ok is sent (behaviours 75, 76). A slow deletion
+    // continues after it, because clients report a close without an answer as an error.
+    await new Promise<void>((resolve) => {
+      this.setTimer(CLOSE_TIMEOUT_MS, resolve);
+      void this.connection.releaseAll().then(() => this.connection.channelSet.leftQueues.whenGone(resolve));
+    });
     this.connection.sendMethod({ name: 'connection.close-ok' });
     this.setTimer(CLOSE_TIMEOUT_MS, () => this.connection.outbox.end());
   }
