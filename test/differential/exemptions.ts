@@ -34,16 +34,6 @@ export function withoutRaces(script: Step[]): Step[] {
   });
 }
 
-/** Removes the header CC if a queue has a dead-letter routing key. Only RabbitMQ keeps CC in such dead letters. */
-export function withoutReplacedCopies(script: Script): Script {
-  if (!tablesOf(script).some((table) => 'x-dead-letter-routing-key' in table)) return script;
-  return script.map((step) => {
-    if (step.kind !== 'publish') return step;
-    const { CC: copies, ...headers } = Object(step.properties.headers ?? {});
-    return copies === undefined ? step : { ...step, properties: { ...step.properties, headers } };
-  });
-}
-
 /**
  * Commits the publishes of a transaction before their routes can change. RabbitMQ routes such a message when it is
  * published, Warren at the commit.
