@@ -65,6 +65,7 @@ export const nightlyTests = [
   'upgrade/stored-returns',
   'clients-apt/provisioning',
   'clients-apt/migration-applications',
+  'clients-apt/migration-dead-queues',
   'clients-apt/migration-evidence',
   'clients-apt/oslo-messaging',
   'clients-apt/held-messages',

@@ -1,59 +1,14 @@
 /** `migrate finish` succeeds only if each queue of a real RabbitMQ is empty. It lists the queues that it cannot count. */
 import assert from 'node:assert/strict';
-import { type TestContext, test } from 'node:test';
-import { type ConfirmChannel, connect } from 'amqplib';
-import type { Ending } from '../../node/plugins/migration/ending.ts';
-import { bodies, control, LocalCluster, publish } from '../clustered/support/local-cluster.ts';
-import { ApiClient } from '../plugins/management/support/api.ts';
+import { test } from 'node:test';
+import { connect } from 'amqplib';
+import { control, LocalCluster } from '../clustered/support/local-cluster.ts';
 import { startRabbitCluster } from '../support/broker/rabbit-cluster.ts';
-import { WarrenProcess } from '../support/broker/warren-process.ts';
-import { temporaryFolder } from '../support/temporary-folder.ts';
+import { fill, migrationFrom, using } from './support/migration.ts';
 
 const QUORUM = { 'x-queue-type': 'quorum' };
 const SMALL = { pattern: '.', definition: { 'max-length': 5, overflow: 'reject-publish' } };
 const CLEAN = /has ended\. No application and no message is left on the old broker\.\nMoved to Warren: (\d+) messages/;
-
-async function using<Result>(port: number, use: (channel: ConfirmChannel) => Promise<Result>): Promise<Result> {
-  const model = await connect(`amqp://127.0.0.1:${port}`);
-  return use(await model.createConfirmChannel()).finally(() => model.close());
-}
-
-function fill(port: number, queue: string, count: number, options = {}): Promise<unknown> {
-  return using(port, (it) => it.assertQueue(queue, options).then(() => publish(it, queue, bodies(count))));
-}
-
-async function migrationFrom(context: TestContext, managementPort: number, ...flags: string[]) {
-  const warren = await WarrenProcess.start({ dataDir: temporaryFolder('evidence') });
-  context.after(() => warren.stop());
-  const api = new ApiClient(warren.ready.ports.management);
-  const migrate = (...words: string[]) => control(warren.ready, 'migrate', ...words);
-  await migrate('start', `http://guest:guest@127.0.0.1:${managementPort}`, ...flags);
-  return {
-    api,
-    migrate,
-    /** Repeats `finish`, which must not end, until its answer has all these texts. */
-    async finishUntil(...texts: RegExp[]): Promise<Ending> {
-      for (;;) {
-        const ending: Ending = await api.ok('POST', '/api/operations/migration_step', { step: 'finish' });
-        assert.equal(ending.state, 'running');
-        if (texts.every((text) => text.test(JSON.stringify(ending)))) return ending;
-        context.signal.throwIfAborted();
-      }
-    },
-    held: async () => (await api.ok('GET', '/api/migration')).vhosts[0].held,
-    distinct: (queue: string) =>
-      using(warren.ready.ports.amqp, async (channel) => {
-        const { messageCount } = await channel.checkQueue(queue);
-        const texts: string[] = [];
-        await new Promise((resolve) => {
-          void channel.consume(queue, (it) => texts.push(String(it!.content)) === messageCount && resolve(null), {
-            noAck: true,
-          });
-        });
-        return new Set(texts).size;
-      }),
-  };
-}
 
 const LONG = { timeout: 240_000 };
 

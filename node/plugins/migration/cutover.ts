@@ -10,7 +10,7 @@ import type * as api from '../../plugin-api/index.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import { Backlog, Backlogs, type Destination } from './backlogs.ts';
 import { Copy, topologyOnWarren } from './copy.ts';
-import type { Cause } from './evidence.ts';
+import { type Cause, ENDED, LAG_MS } from './evidence.ts';
 import type { Failover } from './failover.ts';
 import { type Definitions, itemsOf, typeOf } from './items.ts';
 import {
@@ -35,6 +35,7 @@ import { clientsOfWarren } from './usage.ts';
 /** The wait for the closed connections to disappear. */
 const CLOSING_MS = 3000;
 const POLL_MS = 20;
+const SURVEY_POLL_MS = 200;
 const LOCAL = 'amqp://';
 /** Above this number, the names of the held queues would not fit into a metadata command. */
 const HELD_MAX = 2000;
@@ -122,8 +123,9 @@ export class Cutover {
     }
     const old = await this.openOld();
     if (isClosing) {
+      const ended = await this.endedAmong(definitions);
       await task.whenOwner();
-      await new Copy(node, vhost, itemsOf(await withoutDying(definitions, old))).toWarren();
+      await new Copy(node, vhost, itemsOf(await withoutDying(definitions, ended, old))).toWarren();
       await adoptSessions(node, vhost, definitions);
       await this.copyStreams(this.streamsIn(definitions), old, null);
     }
@@ -189,6 +191,7 @@ export class Cutover {
     const { node, source, task, access } = this;
     const { vhost } = task;
     await source.definitions(vhost); // clients are not closed for a cutover that cannot follow
+    if (this.progress.phase === 'serving' || this.progress.held === 'all') await this.deleteEnded();
     if (this.progress.phase === 'serving') await this.store({ phase: 'returning', held: 'all' });
     if (this.progress.held === 'all') {
       await this.until(async () => (await clientsOfWarren(node, vhost)).length === 0, CLOSING_MS);
@@ -226,6 +229,35 @@ export class Cutover {
     };
     if (this.progress.held === 'all') await this.copyStreams(this.streamsIn(definitions), old, destinationOf);
     await this.move(queues, old, await this.open(LOCAL), destinationOf);
+  }
+
+  /**
+   * Returns the queues that the old broker lists without having them. They refuse messages, and answer no declaration.
+   * A queue that starts or changes its leader looks the same for a moment, so all surveys of `LAG_MS` must agree.
+   */
+  private async endedAmong({ queues = [] }: Definitions): Promise<ReadonlySet<string>> {
+    let names = new Set(queues.filter((it) => it.auto_delete === true).map(({ name }) => name));
+    const isNoneLeft = async (): Promise<boolean> => {
+      if (names.size === 0) return true;
+      const survey = await surveySource(this.source, this.task.vhost, [...names]);
+      names = new Set(survey.queues.filter((it) => it.state === ENDED && names.has(it.name)).map(({ name }) => name));
+      return names.size === 0;
+    };
+    // The time counts from the end of the first survey to the start of the last one.
+    await isNoneLeft();
+    await this.until(isNoneLeft, LAG_MS, SURVEY_POLL_MS);
+    await isNoneLeft();
+    return names;
+  }
+
+  /** Makes room for Warren's queues of the same names, which the copy of the definitions then declares. */
+  private async deleteEnded(): Promise<void> {
+    const { node, source, task } = this;
+    // One frozen node blocks the survey, and must not block the way back. A queue that refuses messages is reported later.
+    for (const name of await this.endedAmong(topologyOnWarren(node, task.vhost)).catch(() => [])) {
+      await task.whenOwner();
+      await source.send('DELETE', `${pathOf('queues', task.vhost, name)}?if-unused=true`);
+    }
   }
 
   /** A quorum queue does not know the flag `ifEmpty`. No client is connected. */
@@ -316,11 +348,11 @@ export class Cutover {
     await this.until(isUnused, CLOSING_MS / 3);
   }
 
-  private async until(isReached: () => Promise<boolean>, withinMs: number): Promise<boolean> {
+  private async until(isReached: () => Promise<boolean>, withinMs: number, pollMs = POLL_MS): Promise<boolean> {
     const { task } = this;
     for (const endMs = task.nowMs() + withinMs; task.nowMs() < endMs; ) {
       if (await isReached()) return true;
-      await new Promise<void>((resolve) => task.after(POLL_MS, resolve));
+      await new Promise<void>((resolve) => task.after(pollMs, resolve));
     }
     return false;
   }
@@ -379,10 +411,15 @@ export class Cutover {
   }
 }
 
-/** Leaves out the auto-delete queues that go with the closed clients. No consumer would ever delete their copies. */
-async function withoutDying(definitions: Definitions, old: api.Broker): Promise<Definitions> {
+/** Leaves out the auto-delete queues that have ended, or go with the closed clients. No consumer would ever delete their copies. */
+async function withoutDying(
+  definitions: Definitions,
+  ended: ReadonlySet<string>,
+  old: api.Broker,
+): Promise<Definitions> {
   const queues: SourceQueue[] = [];
   for (const queue of definitions.queues ?? []) {
+    if (ended.has(queue.name)) continue;
     const isDying = () =>
       old.call('queue.declare', { queue: queue.name, passive: true }).then(
         ({ consumerCount }) => consumerCount > 0,
