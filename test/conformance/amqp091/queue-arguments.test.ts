@@ -34,6 +34,7 @@ const REFUSED: readonly RefusedArgument[] = [
   { behaviour: '[84]', argument: 'x-max-length', value: -1, text: ': {value_negative,-1}' },
   { behaviour: '[84]', argument: 'x-max-length-bytes', value: -1, text: ': {value_negative,-1}' },
   { behaviour: '[84]', argument: 'x-max-priority', value: -1, text: ': {value_negative,-1}' },
+  { behaviour: '[84]', argument: 'x-queue-version', value: -1, text: ': {value_negative,-1}' },
   { behaviour: '[84]', argument: 'x-max-priority', value: 256, text: ': {max_value_exceeded,256}' },
   { behaviour: '[85]', argument: 'x-overflow', value: 'foo', text: ': invalid_overflow' },
   { behaviour: '[85]', argument: 'x-overflow', value: 5, text: ': {unacceptable_type,signedint}' },

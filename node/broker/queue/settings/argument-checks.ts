@@ -85,7 +85,7 @@ export function queueMode(value: FieldValue): string | null {
 
 export function queueVersion(value: FieldValue): string | null {
   const number = integerOf(value);
-  if (number === null) return integer(value);
+  if (number === null || number < 0) return notNegative(value);
   return number === 1 || number === 2 ? null : `"unsupported queue version '${number}'"`;
 }
 
