@@ -39,6 +39,9 @@ test('three containers form a cluster, and all confirmed messages survive the ki
   });
   const wires = await NamespaceWires.open(3);
   owner.after(() => wires.close());
+  // The wires can be gone before the end of a killed node reaches its client, whose socket would then stay open.
+  const clients = new AbortController();
+  owner.after(() => clients.abort());
   const { services } = readYaml<{ services: Record<string, Service> }>(
     join(repositoryRoot, 'deploy/docker/compose.yaml'),
   );
@@ -61,7 +64,7 @@ test('three containers form a cluster, and all confirmed messages survive the ki
     owner.after(kill);
     const execute = (...words: readonly string[]) => container.execute(words, options);
     const open = async () => {
-      const connection = await connect(`amqp://warren:secret@${address}`);
+      const connection = await connect(`amqp://warren:secret@${address}`, { signal: clients.signal });
       connection.on('error', () => {}); // expected: its node is killed
       return connection.createConfirmChannel();
     };
