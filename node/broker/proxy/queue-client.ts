@@ -349,9 +349,9 @@ export class QueueClient implements LiveQueue, FlowOwner {
 
   /** Handles the leader's answer to `count` publishes. */
   onPublished(outcome: PublishOutcome, firstSequence: number, count: number): void {
-    // A replicated queue keeps these publishes for the next leader. A stream moves only if it becomes replicated.
-    const { replication, type } = this.definition;
-    if (outcome === PublishOutcome.moved && (replication !== null || type === 'stream')) return;
+    // These publishes wait here for the next epoch. If their publisher repeated them, later ones would overtake them.
+    // A queue without replicas moves only when it gets some, which this node may not know yet.
+    if (outcome === PublishOutcome.moved) return;
     this.flow.onRoom(this.publishes.answer(outcome, firstSequence, count));
   }
 

@@ -66,8 +66,6 @@ export class RemotePublishes {
   private unsentSequence = 1;
   /** The publishes before this one have waited for a link or a leader. Infinity while that lasts. */
   private waitedBelow = 0;
-  /** The publishes before this one were repeated. A queue that answers `moved` may have stored their first attempt. */
-  private repeatedBelow = 0;
   private bytes = 0;
   /** The part of `bytes` from `unsentSequence` on. */
   private unsentBytes = 0;
@@ -176,9 +174,9 @@ export class RemotePublishes {
   repeat(writer: QueueRequestHandler): void {
     // If another node may have taken over the publisher's work, the leader must see that even unsent publishes are late.
     const { unsentSequence } = this;
-    this.repeatedBelow = isTakenOver(this.queue.definition, null) ? this.nextSequence : unsentSequence;
+    const repeatedBelow = isTakenOver(this.queue.definition, null) ? this.nextSequence : unsentSequence;
     for (let sequence = this.firstSequence; sequence < unsentSequence; sequence++) this.send(writer, sequence, true);
-    while (this.unsentSequence < this.repeatedBelow) this.sendNext(writer, true);
+    while (this.unsentSequence < repeatedBelow) this.sendNext(writer, true);
     this.onContinued();
   }
 
@@ -215,8 +213,6 @@ export class RemotePublishes {
     const sink = sinks[sequence & mask];
     // A queue may have been deleted because this node was away. Its publishers must not take that for a confirm.
     const told = outcome === PublishOutcome.gone && sequence < this.waitedBelow ? PublishOutcome.unavailable : outcome;
-    const second = outcome === PublishOutcome.moved && sequence < this.repeatedBelow ? this.unanswered(sequence) : null;
-    if (second !== null) second.isRepeated = true;
     if (this.forget(sequence)) sink!.onPublished(this.queue, tokens[sequence & mask]!, told);
   }
 

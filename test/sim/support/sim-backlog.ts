@@ -128,14 +128,22 @@ export class Backlog {
   }
 
   publish(count: number, node = this.leader, priority = 0, deliveryMode = 2, name = BASE.name, bytes = 0): void {
+    this.publisher(node, priority, deliveryMode, name, bytes)(count);
+  }
+
+  /** Returns a function that publishes the next messages, always on the same channel. */
+  publisher(node: SimNode, priority = 0, deliveryMode = 2, name = BASE.name, bytes = 0): (count: number) => void {
     const onPublishDone = (): void => void this.confirmedCount++;
     const publisher = this.connect(node).session.createPublisher({ onPublishDone, onPublisherFlow() {} }, 1);
     const route = publisher.route('', name);
     if (route instanceof Refusal) throw route;
-    for (let i = 1; i <= count; i++) {
-      const body = `${this.publishedCount++}`.padEnd(bytes);
-      publisher.publish(route, message('', name, { deliveryMode, priority, body }), i);
-    }
+    let token = 0;
+    return (count) => {
+      for (let i = 0; i < count; i++) {
+        const body = `${this.publishedCount++}`.padEnd(bytes);
+        publisher.publish(route, message('', name, { deliveryMode, priority, body }), ++token);
+      }
+    };
   }
 
   async fill(count: number, priority = 0): Promise<void> {
