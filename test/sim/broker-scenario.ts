@@ -428,7 +428,7 @@ async function settle(
   world.isResting = true;
   world.checkAtRest(nodes);
   world.checkReplicas();
-  world.checkEqual();
+  await world.checkEqual();
   const ready = new Map<string, Set<Copy>>();
   const deadLast = [...world.plans].sort((a, b) => Number(a.name === 'dead') - Number(b.name === 'dead'));
   for (const plan of deadLast) {

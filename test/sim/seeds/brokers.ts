@@ -12,6 +12,8 @@ export const BROKER_SEEDS: readonly { readonly seed: number; readonly found: str
   { seed: 2016655, found: 'a purge from a broken link removed messages that were published after its repetition' },
   { seed: 2081183, found: 'dead letters were dropped while only an isolated controller knew their new target queue' },
   { seed: 5830800, found: 'publishes that a link had lost were marked because those of another node were deferred' },
+  { seed: 2082022791, found: 'later publishes overtook earlier ones while their queue got its first replicas' },
+  { seed: 2082000360, found: 'the check compared replicas before a follower had applied the expiry of a message' },
 ];
 
 /** Seeds that have found a bug in the scenario `adoption`. */

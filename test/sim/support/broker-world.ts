@@ -409,16 +409,14 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
   }
 
   /** Checks that every in-sync replica of an idle queue has the same bytes. */
-  checkEqual(): void {
+  async checkEqual(): Promise<void> {
+    if (this.options.isLevel) return;
     for (const plan of this.plans) {
-      const definition = this.definitionOf(plan.name);
-      if (definition === null || definition.replication === null || this.options.isLevel) continue;
+      // Messages expire without clients too, and followers apply that later than the leader.
+      const isApplied = (): boolean => new Set(this.inSyncLogs(plan).map(([, log]) => log.now.watermark)).size < 2;
+      if (!isApplied()) await this.liveUntil(isApplied, 500, null);
       let first: string | null = null;
-      for (const nodeId of definition.replication.inSync) {
-        const node = this.nodes.find((one) => one.nodeId === nodeId);
-        const log: SimReplicaLog | null | undefined =
-          node === undefined ? null : this.brokers.get(node)?.stores?.quick?.logs.get(definition.id);
-        if (log === null || log === undefined) continue;
+      for (const [nodeId, log] of this.inSyncLogs(plan)) {
         const messages = [...log.now.messages].sort(([a], [b]) => a - b);
         const lines = messages
           .map(([position, { entry }]) => `${position}: ${entry.toString('latin1', 0, 300)}`)
@@ -428,6 +426,15 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
         this.tally('replicas compared');
       }
     }
+  }
+
+  private inSyncLogs(plan: QueuePlan): (readonly [string, SimReplicaLog])[] {
+    const definition = this.definitionOf(plan.name);
+    return (definition?.replication?.inSync ?? []).flatMap((nodeId) => {
+      const node = this.nodes.find((one) => one.nodeId === nodeId);
+      const log = node && this.brokers.get(node)?.stores?.quick?.logs.get(definition!.id);
+      return log ? [[nodeId, log] as const] : [];
+    });
   }
 
   /**
