@@ -42,6 +42,7 @@ test('three containers form a cluster, and all confirmed messages survive the ki
   // The wires can be gone before the end of a killed node reaches its client, whose socket would then stay open.
   const clients = new AbortController();
   owner.after(() => clients.abort());
+  const socketOptions = { noDelay: true, signal: clients.signal };
   const { services } = readYaml<{ services: Record<string, Service> }>(
     join(repositoryRoot, 'deploy/docker/compose.yaml'),
   );
@@ -64,7 +65,7 @@ test('three containers form a cluster, and all confirmed messages survive the ki
     owner.after(kill);
     const execute = (...words: readonly string[]) => container.execute(words, options);
     const open = async () => {
-      const connection = await connect(`amqp://warren:secret@${address}`, { signal: clients.signal });
+      const connection = await connect(`amqp://warren:secret@${address}`, socketOptions);
       connection.on('error', () => {}); // expected: its node is killed
       return connection.createConfirmChannel();
     };
