@@ -3,7 +3,10 @@ import assert from 'node:assert/strict';
 import { truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { getHeapStatistics } from 'node:v8';
 import { checkAnnounced } from '../../../node/admin/backup/json-payload.ts';
+import { checkHeap, withinHeap } from '../../../node/admin/definitions/heap-guard.ts';
+import { garbageCollector } from '../../../node/base/garbage-collector.ts';
 import { FrameKind } from '../../../proto/backup/frames.ts';
 import { control, type LocalNode } from '../../clustered/support/local-cluster.ts';
 import { written } from '../../proto/backup/samples.ts';
@@ -76,3 +79,34 @@ test('a frame of messages is refused if it does not fit into the memory of the n
   assert.throws(announce(2048 * MIB), /has a frame that needs 3072 MiB of memory, and this node has \d+ MiB left/);
   assert.doesNotThrow(announce(16_384 * MIB));
 });
+
+/** Each element has 8 bytes. */
+const filling = (mebibytes: number) => new Array((mebibytes * MIB) / 8).fill(0.5);
+
+function* reading(mebibytes: number) {
+  const read = filling(mebibytes);
+  yield;
+  return read.length;
+}
+
+for (const [name, work] of [
+  ['an estimate', () => checkHeap(40 * MIB)],
+  ['the reading of definitions', () => [...withinHeap(reading(40))]],
+] as const) {
+  test(`${name} is refused because of live objects, and not because of garbage`, () => {
+    const { env } = process;
+    garbageCollector().collectAll();
+    const limit = Math.round((getHeapStatistics().used_heap_size / MIB + 200) / 0.8);
+    process.env = { ...env, NODE_OPTIONS: `--max-old-space-size=${limit}` };
+    try {
+      const held = [filling(180)];
+      garbageCollector().collectAll();
+      assert.throws(work, /do not fit into the heap/);
+      garbageCollector().collectAll(); // V8 has no reason for another collection soon
+      held.pop();
+      assert.doesNotThrow(work);
+    } finally {
+      process.env = env;
+    }
+  });
+}
