@@ -53,14 +53,14 @@ test(`applications switch in any order, and notice nothing (seed ${SEED})`, asyn
   const definition = { 'ha-mode': 'all', 'ha-sync-mode': 'automatic' };
   await old.ok('PUT', '/api/policies/shop/ha', { pattern: '', 'apply-to': 'classic_queues', definition });
   await startApplications();
-  await untilAllProgress('on RabbitMQ');
+  const faults = await faultsUntilProgress('on RabbitMQ');
   await start(rabbits[0]!);
-  await untilAllProgress('after the start');
+  faults.push(...(await faultsUntilProgress('after the start')));
   for (const application of shuffled(random, shop.applications)) {
     await application.use(anyOf(nodes));
-    await untilAllProgress(`after the switch of the ${application.name}`);
+    faults.push(...(await faultsUntilProgress(`after the switch of the ${application.name}`)));
   }
-  assert.deepEqual(takeFaults(), []);
+  assert.deepEqual(faults, []);
 });
 
 for (const [index, victim] of rabbits.entries()) {
@@ -172,6 +172,12 @@ async function untilAllProgress(when: string): Promise<void> {
   await eventually([], () => shop.arrivals.filter(isStuck).map(({ name }) => name)).catch((cause) =>
     assert.fail(`no progress ${when}: ${cause.actual.join(', ')}; faults: ${takeFaults().join('\n')}`),
   );
+}
+
+/** Returns the faults of this step, each with the name of the step. */
+async function faultsUntilProgress(when: string): Promise<string[]> {
+  await untilAllProgress(when);
+  return takeFaults().map((fault) => `${when}: ${fault}`);
 }
 
 /** Two consumers hang with unacknowledged messages, and one is offline. */
