@@ -86,9 +86,10 @@ export class RabbitNode {
   /** Starts the process with the data in the folder. Resolves when it accepts connections. */
   async launch(): Promise<void> {
     const server = spawn(join(rabbitRelease().sbin, 'rabbitmq-server'), [], {
-      env: { ...environmentOf(this.folder), ...this.environment },
+      // With this variable, Erlang replaces the start script, so signals reach it. It stays in the process group of the
+      // test, and ends with that group if the test is killed.
+      env: { ...environmentOf(this.folder), RUNNING_UNDER_SYSTEMD: 'true', ...this.environment },
       stdio: 'ignore',
-      detached: true, // a process group of its own: the start script has children
     });
     this.server = server;
     const ended = once(server, 'exit').then(([code]) => {
@@ -101,7 +102,7 @@ export class RabbitNode {
 
   /** Freezes the node, or lets it continue. */
   signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
-    process.kill(-this.server!.pid!, signal);
+    this.server!.kill(signal);
   }
 
   /** Sends `kill -9`. */
@@ -111,7 +112,7 @@ export class RabbitNode {
     this.server = null;
     if (server.exitCode !== null || server.signalCode !== null) return;
     const gone = once(server, 'exit');
-    process.kill(-server.pid, 'SIGKILL');
+    server.kill('SIGKILL');
     await gone;
   }
 
