@@ -153,15 +153,19 @@ function untilReplicated(): Promise<void> {
 }
 
 /**
- * Two publishers start last. The messages of the sensor reach only the sessions that exist. And RabbitMQ confirms a topic
- * binding that another client is still adding, before it routes by it.
+ * Some applications start last. The messages of the sensor reach only the sessions that exist. And RabbitMQ confirms a
+ * declaration that another client is still making: such a topic binding does not route yet, and a consumer of such a quorum
+ * queue gets INTERNAL_ERROR.
  */
 async function startApplications(): Promise<void> {
-  const last = [shop.application('MQTT sensor'), shop.application('ledger publisher')];
+  const names = ['MQTT sensor', 'job publisher', 'second ledger consumer', 'ledger publisher'];
+  const last = names.map((name) => shop.application(name));
   for (const application of shop.applications) if (!last.includes(application)) await application.use(anyOf(rabbits));
-  const path = '/api/exchanges/shop/amq.topic/bindings/source';
-  await eventually(2, async () => (await apiOf(rabbits[0]!).ok('GET', path)).length);
-  await eventually(2, async () => (await apiOf(rabbits[0]!).request('GET', '/api/queues/shop/ledger')).json?.consumers);
+  const old = apiOf(rabbits[0]!);
+  await eventually(2, async () => (await old.ok('GET', '/api/exchanges/shop/amq.topic/bindings/source')).length);
+  for (const queue of ['jobs', 'ledger']) {
+    await eventually(1, async () => (await old.request('GET', `/api/queues/shop/${queue}`)).json?.consumers);
+  }
   for (const application of last) await application.use(anyOf(rabbits));
 }
 
