@@ -16,7 +16,10 @@ import { CommandAdmin } from './command-admin.ts';
 import { freePort, waitUntilServing } from './ports.ts';
 import { rabbitRelease } from './rabbit-release.ts';
 
-const START_WITHIN_MS = 60_000;
+/** Only catches a hang. Beside other tests on two cores, a start can take more than a minute. */
+const START_WITHIN_MS = 180_000;
+/** Runs the program `$0`, and kills its process group when the input closes. That happens if the test is killed. */
+const UNTIL_INPUT_CLOSES = 'exec 3<&0 </dev/null; (read line <&3; kill -9 0) & exec "$0" 3<&-';
 /**
  * A start can fail because another process has taken one of its ports, or because two nodes start Erlang's
  * name server at the same time.
@@ -85,11 +88,10 @@ export class RabbitNode {
 
   /** Starts the process with the data in the folder. Resolves when it accepts connections. */
   async launch(): Promise<void> {
-    const server = spawn(join(rabbitRelease().sbin, 'rabbitmq-server'), [], {
-      // With this variable, Erlang replaces the start script, so signals reach it. It stays in the process group of the
-      // test, and ends with that group if the test is killed.
-      env: { ...environmentOf(this.folder), RUNNING_UNDER_SYSTEMD: 'true', ...this.environment },
-      stdio: 'ignore',
+    const server = spawn('sh', ['-c', UNTIL_INPUT_CLOSES, join(rabbitRelease().sbin, 'rabbitmq-server')], {
+      env: { ...environmentOf(this.folder), ...this.environment },
+      stdio: ['pipe', 'ignore', 'ignore'],
+      detached: true, // a process group of its own: the start script has children
     });
     this.server = server;
     const ended = once(server, 'exit').then(([code]) => {
@@ -102,7 +104,7 @@ export class RabbitNode {
 
   /** Freezes the node, or lets it continue. */
   signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
-    this.server!.kill(signal);
+    process.kill(-this.server!.pid!, signal);
   }
 
   /** Sends `kill -9`. */
@@ -112,7 +114,7 @@ export class RabbitNode {
     this.server = null;
     if (server.exitCode !== null || server.signalCode !== null) return;
     const gone = once(server, 'exit');
-    server.kill('SIGKILL');
+    process.kill(-server.pid, 'SIGKILL');
     await gone;
   }
 
