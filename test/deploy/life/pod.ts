@@ -192,14 +192,18 @@ export class RunningPod {
     const line = [...inside, ...Machine.becoming(this.user), ...words];
     const env = this.plan.machine.start('', { environment: this.plan.environment }).environment;
     const run = promisify(execFile)('nsenter', line, { env });
+    let late = '';
     // Killing nsenter would leave the command running, and as a zombie it would keep the pod from ending.
-    const limit = setTimeout(() => signalInside(run.child, 'SIGKILL'), seconds * 1000);
+    const limit = setTimeout(() => {
+      late = `killed after ${seconds} s: `;
+      signalInside(run.child, 'SIGKILL');
+    }, seconds * 1000);
     // expected: a command that fails stops reading, and its exit code reports that
     if (inputFile !== undefined) run.child.stdin!.on('error', () => {}).end(readFileSync(inputFile));
     try {
       return { isWell: true, text: (await run).stdout };
     } catch (error) {
-      return { isWell: false, text: error instanceof Error ? error.message : String(error) };
+      return { isWell: false, text: late + (error instanceof Error ? error.message : String(error)) };
     } finally {
       clearTimeout(limit);
     }
