@@ -16,8 +16,7 @@ import { CommandAdmin } from './command-admin.ts';
 import { freePort, waitUntilServing } from './ports.ts';
 import { rabbitRelease } from './rabbit-release.ts';
 
-/** Only catches a hang. Beside other tests on two cores, a start can take more than a minute. */
-const START_WITHIN_MS = 180_000;
+const START_WITHIN_MS = 60_000;
 /** Runs the program `$0`, and kills its process group when the input closes. That happens if the test is killed. */
 const UNTIL_INPUT_CLOSES = 'exec 3<&0 </dev/null; (read line <&3; kill -9 0) & exec "$0" 3<&-';
 /**
