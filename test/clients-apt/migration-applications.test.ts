@@ -163,10 +163,10 @@ async function startApplications(): Promise<void> {
   for (const application of shop.applications) if (!last.includes(application)) await application.use(anyOf(rabbits));
   const old = apiOf(rabbits[0]!);
   await eventually(2, async () => (await old.ok('GET', '/api/exchanges/shop/amq.topic/bindings/source')).length);
-  for (const queue of ['jobs', 'ledger']) {
-    await eventually(1, async () => (await old.request('GET', `/api/queues/shop/${queue}`)).json?.consumers);
-  }
+  const consumersOf = async (queue: string) => (await old.request('GET', `/api/queues/shop/${queue}`)).json?.consumers;
+  for (const queue of ['jobs', 'ledger']) await eventually(1, () => consumersOf(queue));
   for (const application of last) await application.use(anyOf(rabbits));
+  await eventually(2, () => consumersOf('ledger'));
 }
 
 /** Waits until each place has got a message that was published after the call. */
