@@ -226,7 +226,7 @@ export class ClusterMember {
 
   /** Returns null while this node has links to a majority of the voters. */
   minority(): Minority | null {
-    const reason = this.metadata.whyNoMajority;
+    const { whyNoMajority: reason, mayBeRelinking } = this.metadata;
     if (reason === null) return null;
     const { node, network } = this.options;
     const isUnreachable = (nodeId: string): boolean => nodeId !== node.nodeId && network.linkOf(nodeId) === 0;
@@ -236,7 +236,8 @@ export class ClusterMember {
       )
       .map(({ nodeId }) => nodeId);
     const voters = this.metadata.status?.membership.voters ?? [];
-    return { reason, endedIds, isCutOff: isCutOff(voters.length, voters.filter(isUnreachable), endedIds) };
+    const unreachableIds = voters.filter(isUnreachable);
+    return { reason, endedIds, mayBeRelinking, isCutOff: isCutOff(voters.length, unreachableIds, endedIds) };
   }
 
   /** Call it when the link with a node was closed, and its port refuses connections (`PortWatch`). */

@@ -145,7 +145,7 @@ export class MembershipDriver implements PeerListener, FrameHandler {
   /** Call it every 50 ms. */
   tick(): void {
     this.ticks++;
-    const whyNoMajority = this.asking.size === 0 ? null : this.driver.whyNoMajority;
+    const whyNoMajority = this.asking.size === 0 || this.driver.mayBeRelinking ? null : this.driver.whyNoMajority;
     this.minorityTicks = whyNoMajority === null ? 0 : this.minorityTicks + 1;
     for (const asking of [...this.asking.values()]) {
       if (whyNoMajority !== null && this.minorityTicks >= MAJORITY_GRACE_TICKS && asking.operation !== 'join') {

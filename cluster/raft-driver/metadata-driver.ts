@@ -83,7 +83,7 @@ export interface MetadataDriverOptions {
   readonly turn: TurnQueue;
   readonly timers: Timers;
   /** Present if `timers` can rest. */
-  readonly pace?: Pick<Pace, 'passedTicks' | 'wake'>;
+  readonly pace?: Pick<Pace, 'passedTicks' | 'sincePauseMs' | 'wake'>;
   /** 0 <= x < 1. */
   readonly random: () => number;
   readonly events: MetadataDriverEvents;
@@ -457,6 +457,7 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
         return network.send(leader, link, PeerChannel.control, frame);
       },
       whyNoMajority: () => this.whyNoMajority,
+      sincePauseMs: () => this.options.pace?.sincePauseMs ?? Number.POSITIVE_INFINITY,
     };
   }
 
@@ -467,6 +468,11 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
     const voters = this.group?.membership.voters ?? [];
     const nameOf = (voter: string): string => nodeNameOf(this.state, voter);
     return whyNoMajority(this.options.node.nodeId, voters, network, nameOf);
+  }
+
+  /** See `Proposals`. */
+  get mayBeRelinking(): boolean {
+    return this.proposals.mayBeRelinking;
   }
 
   private setLive(): void {

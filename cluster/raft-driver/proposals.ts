@@ -26,6 +26,8 @@ const ANSWER_TICKS_MAX = 600;
 export const COMMAND_CHARS_MAX = 1024 * 1024;
 /** Ticks without a reachable majority before proposals are refused. A link may break and come back sooner. */
 const MAJORITY_GRACE_TICKS = 3;
+/** Ticks that a node has to get new links after its own pause. */
+const RELINK_TICKS = 60;
 /** Ticks without a leader, although a majority is reachable, before proposals are refused. */
 const LEADERLESS_TICKS_MAX = 100;
 /** Ticks with a full disk before pending proposals are refused. Deleting the reserve usually helps sooner. */
@@ -49,6 +51,8 @@ export interface ProposalRoute {
   sendTo(leader: string, number: number, term: number, text: string): boolean;
   /** Returns null if a majority is reachable, otherwise a text that names the unreachable nodes. */
   whyNoMajority(): string | null;
+  /** See `Pace`. */
+  sincePauseMs(): number;
 }
 
 class Attempt implements DeferredAnswer {
@@ -121,7 +125,7 @@ export class Proposals {
    * @param waitsForAll whether the answer waits until every live node has applied the command, or only this node
    */
   submit(command: Command, waitsForAll: boolean, sink: ProposalSink): void {
-    if (this.minorityTicks >= MAJORITY_GRACE_TICKS) {
+    if (this.isGraceOver) {
       const why = this.route.whyNoMajority();
       if (why !== null) {
         sink.reject(new MetadataUnavailable(why));
@@ -204,6 +208,18 @@ export class Proposals {
     }
   }
 
+  /**
+   * The other nodes close their links with a node that does not run. So missing links say nothing about the majority
+   * just after a pause, and clients must only wait. Further pauses do not extend that time beyond `RELINK_TICKS`.
+   */
+  get mayBeRelinking(): boolean {
+    return this.minorityTicks < RELINK_TICKS && this.route.sincePauseMs() < RELINK_TICKS * this.tickMs;
+  }
+
+  private get isGraceOver(): boolean {
+    return this.minorityTicks >= MAJORITY_GRACE_TICKS && !this.mayBeRelinking;
+  }
+
   get hasPending(): boolean {
     return this.pending.size > 0 || this.unsent.size > 0;
   }
@@ -218,7 +234,7 @@ export class Proposals {
     this.ticks++;
     const why = this.route.whyNoMajority();
     this.minorityTicks = why === null ? 0 : this.minorityTicks + 1;
-    if (why !== null && this.minorityTicks >= MAJORITY_GRACE_TICKS) this.refuseAll(why);
+    if (why !== null && this.isGraceOver) this.refuseAll(why);
     this.leaderlessTicks = this.leader === null && !hasSlowSyncs ? this.leaderlessTicks + 1 : 0;
     if (this.unsent.size > 0) this.tryUnsent();
     this.diskFullTicks = isDiskFull ? this.diskFullTicks + 1 : 0;

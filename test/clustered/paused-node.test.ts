@@ -164,3 +164,27 @@ test('a queue on a paused node stops no other queue of a fanout, and explain nam
   await channel.waitForConfirms();
   assert.equal((await channel.checkQueue('far')).messageCount, 3071);
 });
+
+test('changes that reach a node during its pause succeed when it runs again', async (context) => {
+  const [healthy, paused] = (await new LocalCluster(context).start()) as readonly [LocalNode, LocalNode, LocalNode];
+  const api = new ApiClient(healthy.ports.management);
+  await (await clientOf(context, healthy)).channel.assertQueue('far', { durable: false });
+  const changes: readonly ((channel: ConfirmChannel) => Promise<unknown>)[] = [
+    (it) => it.assertQueue('far', { durable: false }),
+    (it) => it.assertQueue('', { exclusive: true }),
+    (it) => it.assertQueue('new').then(() => it.deleteQueue('new')),
+    (it) => it.bindQueue('far', 'amq.direct', 'key').then(() => it.unbindQueue('far', 'amq.direct', 'key')),
+    () => control(paused, 'set_user_tags', 'guest', 'administrator'),
+  ];
+  const clients = await Promise.all(changes.map(() => clientOf(context, paused)));
+  const isRunning = async () => (await api.ok('GET', `/api/nodes/${paused.nodeName}`)).running;
+
+  // The time that new links need differs from pause to pause.
+  for (let round = 0; round < 3; round++) {
+    process.kill(paused.pid, 'SIGSTOP');
+    const answers = Promise.all(changes.map((change, i) => change(clients[i]!.channel)));
+    await eventually(false, isRunning).finally(() => process.kill(paused.pid, 'SIGCONT'));
+    await assert.doesNotReject(answers);
+    await eventually(true, isRunning);
+  }
+});

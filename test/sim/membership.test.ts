@@ -99,6 +99,20 @@ test('a paused node delays only the first change, by half a second, and then kno
   assert.ok(hasQueue(world, slow, 'second'));
 });
 
+test('a node without a majority refuses changes although it pauses again and again', () => {
+  const { world, nodes } = cluster(3);
+  const node = nodes[0]!;
+  cutOff(world, nodes, node);
+  const outcome = declare(world, node, 'q');
+  for (let i = 0; i < 4; i++) {
+    node.pause();
+    world.run(500);
+    node.resume();
+    world.run(1000);
+  }
+  assert.match(String(outcome.error), /no majority/);
+});
+
 test('without a majority, a change is refused within a second, and the error names the missing nodes', () => {
   const { world, nodes } = cluster(3);
   const [a, b, c] = nodes as readonly [SimNode, SimNode, SimNode];

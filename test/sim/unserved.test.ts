@@ -215,6 +215,29 @@ test('a node that has hung for a minute closes the connections whose queues are 
   assert.deepEqual([declarers, consumers], [['owner'], ['plain']]);
 });
 
+for (const [linklessMs, expected] of [
+  [2000, []],
+  [4500, ['new', 'own']],
+] as const) {
+  test(`a node that lacks links for ${linklessMs} ms after its pause closes ${expected.length} of three declarers`, async () => {
+    const life = await Backlog.begin(SINGLE, 0);
+    const { world, leader: node } = life;
+    connect(life, life.others[0]!, { far: declare('far', false) });
+    await world.live(500);
+    node.pause();
+    life.cutOff(node);
+    await world.live(2000);
+    node.resume();
+    await life.until(() => minorityOf(life, node) !== null);
+    const closed = connect(life, node, { far: declare('far', false), new: declare('new', false), own: declare('own') });
+    await world.live(linklessMs);
+    world.network.unblockAll();
+    await world.live(5000);
+    assert.deepEqual(closed.sort(), expected);
+    assert.equal(world.definitionOf('new') !== null, expected.length === 0);
+  });
+}
+
 test('the last of three nodes does not wait for the others, and closes a connection that cannot declare', async () => {
   const life = await Backlog.begin(SINGLE, 2);
   const [first, second, last] = life.nodes as [SimNode, SimNode, SimNode];

@@ -183,7 +183,7 @@ export interface Waiter {
 /** Closes a connection that this node cannot serve (sessions/unserved.ts). */
 export interface ClientWatch {
   readonly waiters: { add(waiter: Waiter): void; delete(waiter: Waiter): void };
-  /** Null while this node has a majority. */
+  /** Null while this node has a majority, or may only need new links after a pause. */
   readonly whyNoMajority: string | null;
   /** Closes the connection, so that the client connects again. */
   dismiss(text: string): void;

@@ -73,7 +73,8 @@ export class WatchedClient implements ClientWatch {
   }
 
   get whyNoMajority(): string | null {
-    return this.clients.parts.minority()?.reason ?? null;
+    const minority = this.clients.parts.minority();
+    return minority === null || minority.mayBeRelinking ? null : minority.reason;
   }
 
   onQueueDeleted(queue: QueueDefinition): void {

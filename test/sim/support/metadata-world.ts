@@ -6,7 +6,7 @@
  * - Nodes that have applied the same index have the same rows.
  * - An answered change is applied on every live node that is not behind.
  * - Answered changes last. A deleted object does not return, as it would if a declaration were applied twice.
- * - Without a majority, a change is refused in less than a second.
+ * - Without a majority, a change is refused in less than a second, or 3 s after a pause of its node.
  * - A node that the controller considers silent holds no lease.
  * - There is one cluster id.
  */
@@ -22,6 +22,8 @@ import { SimNetwork } from './sim-network.ts';
 import { type NodePart, type PartFactory, SimNode } from './sim-node.ts';
 
 const REFUSED_WITHIN_MS = 1000;
+/** The wait for new links, and two ticks. */
+const REFUSED_AFTER_PAUSE_MS = 3100;
 const DIGEST_EVERY_MS = 200;
 
 /** The value of `namesMin` for a node that was told to join a cluster, and therefore never founds one. */
@@ -174,7 +176,8 @@ export class MetadataWorld implements MetadataPartEvents {
         if (!close(after) || message === 'the node is stopping') return;
         this.tally('refused');
         if (/^no majority/.test(message)) this.tally('refused without majority');
-        const isLate = wasCutOff && this.events.nowMs - changedMs > REFUSED_WITHIN_MS;
+        const dueMs = Math.max(changedMs + REFUSED_WITHIN_MS, machine.resumedAtMs + REFUSED_AFTER_PAUSE_MS);
+        const isLate = wasCutOff && this.events.nowMs > dueMs;
         this.check(() => assert.ok(!isLate, `refused after ${tookMs} ms: ${message}`));
       },
     });

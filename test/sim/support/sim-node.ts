@@ -69,6 +69,7 @@ export class SimNode {
   timerCount = 0;
   isRunning = false;
   isPaused = false;
+  resumedAtMs = Number.NEGATIVE_INFINITY;
   /** A sync takes a random part of `diskDelayMs`, but at least `diskDelayMinMs`. */
   diskDelayMs = 1;
   diskDelayMinMs = 0;
@@ -184,6 +185,7 @@ export class SimNode {
   resume(): void {
     if (!this.isPaused) return;
     this.isPaused = false;
+    this.resumedAtMs = this.events.nowMs;
     const held = this.held;
     this.held = [];
     for (const run of held) this.post(0, run, this.life);
