@@ -37,8 +37,9 @@ const failureLinesMax = 200;
 const onRequestFolders = ['clients-apt', 'image', 'quiet', 'ui', 'upgrade', 'windows'];
 // Folders whose tests install packages with npm.
 const installingFolders = ['deploy', 'pack', 'upgrade'];
-// Folders whose tests measure latencies or processor time. Their files run one at a time, after all others.
-const measuringFolders = ['quiet', 'upgrade'];
+// Files whose path begins like this run one at a time, after all others. The two folders measure latencies or processor
+// time. The migration runs six brokers under load, and RabbitMQ needs the rest of two cores to restart in time.
+const alonePrefixes = ['quiet/', 'upgrade/', 'clients-apt/migration-applications'];
 // Of the other tests, two processes always run. A third one is started while they leave half a core idle.
 const [processesMin, processesMax] = [2, 3];
 const fileNamesOf = (tests) => tests.map((test) => `${test}.test.js`);
@@ -72,13 +73,13 @@ for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => stopAll(sig
 
 const startedAt = Date.now();
 const results = [];
-const isMeasuring = (file) => measuringFolders.includes(file.split('/')[0]);
-const waiting = groupsOf(files.filter((file) => !isMeasuring(file)));
+const runsAlone = (file) => alonePrefixes.some((prefix) => file.startsWith(prefix));
+const waiting = groupsOf(files.filter((file) => !runsAlone(file)));
 if (isListing) {
   for (const file of files) console.log(`test/${file}`);
 } else {
   await runAll();
-  for (const group of groupsOf(files.filter(isMeasuring))) await runGroup(group);
+  for (const group of groupsOf(files.filter(runsAlone))) await runGroup(group);
   report();
 }
 
