@@ -97,6 +97,11 @@ export class QueueCopy implements LeaderOutput {
     return this.commits !== null;
   }
 
+  /** True from the election of this node until the broker gets the queue's log. */
+  get isAboutToLead(): boolean {
+    return this.commits === null && this.leader !== null && !this.isHandingOver;
+  }
+
   /** True while a call of `flush` is requested or running. */
   get isWoken(): boolean {
     return this.flushState !== 'idle';

@@ -2,7 +2,7 @@
  * Flushes the leaders of a node at the time that `whenToSend` has chosen. Each kind of delay has one timer for all
  * queues, so a queue that is added later waits for a shorter time.
  *
- *   wake        at the end of this turn
+ *   wake        at the end of this turn; a new leader may wait for a later one, see LEADERSHIPS_PER_TURN
  *   delay       after BATCH_DELAY_MS
  *   piggyback   in the queue's own next batch, which shares the frame and the rows of the log;
  *               or after a batch of any queue, which shares socket writes and commits; or after PIGGYBACK_MS_MAX
@@ -11,6 +11,12 @@ import { RingQueue } from '../../proto/base/ring-queue.ts';
 import { BATCH_DELAY_MS, OWN_BATCH_MS, PIGGYBACK_MS_MAX } from '../replication/when-to-send.ts';
 import type { ReplicationOptions } from './options.ts';
 import type { QueueCopy } from './queue-copy.ts';
+
+/**
+ * Maximum number of queues that the broker begins to lead in one turn. Each creates many objects and receives the
+ * publishes that have waited for it. A failover would otherwise stop the node for long enough to break its links.
+ */
+export const LEADERSHIPS_PER_TURN = 32;
 
 export interface SchedulerHost {
   /** Requests a call of `flush` at the end of this turn. */
@@ -51,8 +57,13 @@ export class SendScheduler {
 
   flush(nowMs: number): void {
     let isWriting = false;
+    let begunCount = 0;
     for (let count = this.woken.length; count > 0; count--) {
-      if (this.host.flushCopy(this.woken.shift()!, nowMs)) isWriting = true;
+      const copy = this.woken.shift()!;
+      const wasAboutToLead = copy.isAboutToLead;
+      if (wasAboutToLead && begunCount >= LEADERSHIPS_PER_TURN) this.wake(copy);
+      else if (this.host.flushCopy(copy, nowMs)) isWriting = true;
+      if (wasAboutToLead && !copy.isAboutToLead) begunCount++;
     }
     if (this.piggybackTimer === 'ended' || (isWriting && this.piggybacking.size > 0))
       this.flushPiggybacking(nowMs, isWriting);

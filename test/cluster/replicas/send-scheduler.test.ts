@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { QueueCopy } from '../../../cluster/replicas/queue-copy.ts';
-import { SendScheduler } from '../../../cluster/replicas/send-scheduler.ts';
+import { LEADERSHIPS_PER_TURN, SendScheduler } from '../../../cluster/replicas/send-scheduler.ts';
 import { BATCH_DELAY_MS, OWN_BATCH_MS, PIGGYBACK_MS_MAX } from '../../../cluster/replication/when-to-send.ts';
 
 class Bench {
@@ -67,4 +67,28 @@ test('without another batch, settles wait for a limited time from the oldest one
   assert.deepEqual([bench.names, bench.endTimer()], [[], 10]);
   scheduler.flush(PIGGYBACK_MS_MAX + 10);
   assert.deepEqual([bench.names, late.leader!.isBatchDue, bench.timers], [['late'], true, []]);
+});
+
+test('a failover begins few leaderships in each turn, and the queues that are served already do not wait for it', () => {
+  const turns: QueueCopy[][] = [];
+  let isRequested = false;
+  const scheduler = new SendScheduler(assert.fail as never, {
+    requestFlush: () => (isRequested = true),
+    flushCopy: (copy) => {
+      turns.at(-1)!.push(Object.assign(copy, { isAboutToLead: copy.name === 'uncommitted' }));
+      return false;
+    },
+  });
+  const copiesOf = (name: string, length: number) =>
+    Array.from({ length }, (_, assignment) => ({ name, assignment, isAboutToLead: name !== 'served' }) as QueueCopy);
+  const [uncommitted, served] = [copiesOf('uncommitted', 1000), copiesOf('served', 1000)];
+  const [first, second] = [copiesOf('first', LEADERSHIPS_PER_TURN), copiesOf('second', LEADERSHIPS_PER_TURN)];
+  const last = copiesOf('last', 1);
+  for (const copy of [uncommitted, first, second, served, last].flat()) scheduler.wake(copy);
+  while (isRequested) {
+    isRequested = false;
+    turns.push([]);
+    scheduler.flush(0);
+  }
+  assert.deepEqual(turns, [[...uncommitted, ...first, ...served], second, last]);
 });
