@@ -37,6 +37,9 @@ interface Deposed {
   lastAtMs: number;
 }
 
+/** @param isAwaitedChanged true if the change can affect the results of `awaitedOf` */
+type TroubleListener = (isAwaitedChanged: boolean) => void;
+
 /** Returns false if the policy asks for confirms with one copy, or if the cluster does not support these rules. */
 export function needsTwo(
   queue: QueueDefinition,
@@ -52,7 +55,7 @@ export class SecondCopies {
   private readonly troubles = new Map<string, Trouble>();
   /** By node id: the queues that it has led until a moment ago, or until it stopped answering. */
   private readonly deposed = new Map<string, Deposed>();
-  private readonly listeners: (() => void)[] = [];
+  private readonly listeners: TroubleListener[] = [];
 
   constructor(options: SecondCopies['options']) {
     this.options = options;
@@ -67,7 +70,7 @@ export class SecondCopies {
   }
 
   /** Calls `listener` when a node has become silent or sick, has been so for one of the times, or has recovered. */
-  subscribe(listener: () => void): void {
+  subscribe(listener: TroubleListener): void {
     this.listeners.push(listener);
   }
 
@@ -80,10 +83,13 @@ export class SecondCopies {
     }
     for (const nodeId of this.troubles.keys()) if (view.get('nodes', nodeId) === null) this.troubles.delete(nodeId);
     let isChanged = false;
+    let isAwaitedChanged = false;
     for (const { nodeId, isUp } of view.rows('nodes')) {
+      const wasGivenUp = this.isGivenUp(nodeId);
       if (this.examine(nodeId, isUp !== false, nowMs)) isChanged = true;
+      if (this.isGivenUp(nodeId) !== wasGivenUp) isAwaitedChanged = true;
     }
-    if (isChanged) for (const listener of this.listeners) listener();
+    if (isChanged) for (const listener of this.listeners) listener(isAwaitedChanged);
   }
 
   private examine(nodeId: string, isUp: boolean, nowMs: number): boolean {
@@ -112,7 +118,7 @@ export class SecondCopies {
     return replicas
       .map(({ nodeId }) => nodeId)
       .filter((nodeId) => view.get('nodes', nodeId)?.isUp !== false || isOnlySilent(view, nodeId))
-      .filter((nodeId) => this.troubles.get(nodeId)?.isGivenUp !== true);
+      .filter((nodeId) => !this.isGivenUp(nodeId));
   }
 
   /** Returns true if a confirm needs two copies at present, although the minimum of the queue is 1. */
@@ -137,6 +143,10 @@ export class SecondCopies {
         this.deposed.get(node.nodeId)?.queueIds.has(queue.id) === true && this.isOutOfOrder(node.nodeId);
       return wasLeader || this.troubles.get(node.nodeId)?.isUnfit === true ? { ...node, isUnfit: true } : node;
     });
+  }
+
+  private isGivenUp(nodeId: string): boolean {
+    return this.troubles.get(nodeId)?.isGivenUp === true;
   }
 
   private isTroubled(nodeId: string): boolean {
