@@ -13,6 +13,7 @@ const NO_ACKS = 'all-synced@2.durable.plain.persistent@3.no-acks@1';
 const TWO_COPIES = 'exactly-always@2.durable.plain.persistent@3.none';
 const IN_MEMORY = 'all-always@1.not-durable.plain.transient@3.none';
 const QUORUM = 'quorum@1.durable.plain.persistent@3.none';
+const DEAD_LETTERS = 'quorum@2.durable.dead-letters.persistent@2.none';
 const BOTH_SIDES = 'quorum@1.durable.plain.persistent@3.slow@1@3';
 const AUTO_DELETE = 'all-always@2.auto-delete.priorities.persistent@1.acks@1';
 const SILENT_LEADER = 'all-synced@1.not-durable.plain.transient@3.acks@3';
@@ -95,6 +96,10 @@ const cases: readonly Case[] = [
   ['it must outlast a short partition', 'partition-10s', EXCLUSIVE, CLOSED, {}, ['consumerClosed']],
   ['a transient message in transit may end with all nodes', 'restart-all', SILENT_LEADER, { lost: 2 }, {}, []],
   ['a third one must not', 'restart-all', SILENT_LEADER, { lost: 3 }, {}, ['lost']],
+  ['a dead letter in transit may be marked if all nodes stop', 'restart-all', DEAD_LETTERS, { marked: 2 }, {}, []],
+  ['those that have arrived must not', 'restart-all', DEAD_LETTERS, { marked: 3 }, {}, ['marked']],
+  ['nor must other messages', 'restart-all', QUORUM, { marked: 1 }, {}, ['marked']],
+  ['a hand-over marks no dead letter', 'rolling-restart', DEAD_LETTERS, { marked: 1 }, {}, ['marked']],
   ['a shovel may wait for a majority', 'majority-loss', SHOVEL, { gap: 25 }, {}, []],
   ['it must not wait for one node', 'power-loss', SHOVEL, { gap: 25 }, {}, ['gap']],
   ['a receipt may wait, but no delivery', 'pause-20s', STOMP, { confirmWait: 20, gap: 20 }, {}, ['gap']],

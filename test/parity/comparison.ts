@@ -60,6 +60,14 @@ export const differences: readonly Difference[] = [
     },
   },
   {
+    // The source queue cannot commit that the dead letter has arrived, so it sends it again. RabbitMQ sends it once.
+    subject: 'all nodes stop while a dead letter is on its way',
+    limitOf: ({ event, queue }, measure) => {
+      const hasDeadLetters = isQueue(queue) && queue.feature === 'dead-letters';
+      return event.name === 'restart-all' && hasDeadLetters && measure === 'marked' ? IN_TRANSIT : 0;
+    },
+  },
+  {
     subject: 'a shovel on a node without a majority',
     limitOf: ({ event, queue }, measure) => {
       const lacksMajority = event.name === 'majority-loss' || event.name === 'two-nodes-power-loss';
