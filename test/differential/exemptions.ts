@@ -76,6 +76,20 @@ export function withoutReturnOrder(script: Script): Script {
   );
 }
 
+/**
+ * Lets the broker choose the tag of a reply consumer that it may have to refuse. If the tag is in use too, Warren reports
+ * the refusal, and RabbitMQ the tag.
+ */
+export function withoutDoubleRefusals(script: Script): Script {
+  const consumesReplies = (step: Step): boolean =>
+    step.kind === 'method' && step.name === 'basic.consume' && step.fields['queue'] === 'amq.rabbitmq.reply-to';
+  const first = script.findIndex(consumesReplies);
+  return script.map((step, index) => {
+    if (step.kind !== 'method' || !consumesReplies(step) || (index === first && step.fields['noAck'])) return step;
+    return { ...step, fields: { ...step.fields, consumerTag: '' } };
+  });
+}
+
 /** RabbitMQ refuses times of more than ten years. Released versions of Warren accept them. */
 export function withoutEndlessTimes(table: TableObject): TableObject {
   const isEndless = (key: string): boolean => /^x-(expires|message-ttl)$/.test(key) && table[key] === 2 ** 53;

@@ -5,7 +5,13 @@
  */
 import fc, { type Arbitrary } from 'fast-check';
 import { consumers, transaction, worker } from './channels.ts';
-import { forQuorum, withoutPriorityLimits, withoutReturnOrder, withSettledRoutes } from './exemptions.ts';
+import {
+  forQuorum,
+  withoutDoubleRefusals,
+  withoutPriorityLimits,
+  withoutReturnOrder,
+  withSettledRoutes,
+} from './exemptions.ts';
 import { flow } from './flows.ts';
 import type { Script, Step } from './script.ts';
 import { selectors } from './selectors.ts';
@@ -78,5 +84,6 @@ export const SAMPLE = (
 ).flatMap(([flavour, seeds]) => seeds.map((seed) => [flavour, seed] as const));
 
 export function scriptOf(flavour: Flavour, seed: number): Script {
-  return withoutReturnOrder(withSettledRoutes(fc.sample(FLAVOURS[flavour], { seed, numRuns: 1 })[0]!));
+  const script = fc.sample(FLAVOURS[flavour], { seed, numRuns: 1 })[0]!;
+  return withoutDoubleRefusals(withoutReturnOrder(withSettledRoutes(script)));
 }

@@ -10,24 +10,31 @@ const COLLECTOR_PRIORITY = 1000;
 
 export class WarrensOrderPlayer extends Player {
   protected override async take(step: Step): Promise<void> {
-    if (step.kind === 'method' && step.name === 'tx.commit') await this.commitSettlesFirst(step.at);
+    if (step.kind === 'method' && step.name === 'tx.commit') await this.commitRequeuesFirst(step.at);
     if (requeuesSeveral(step)) await this.requeueTogether(() => super.take(step));
     else await super.take(step);
   }
 
-  /** If the transaction requeues and publishes, commits its settles alone. The script's commit gets the publishes. */
-  private async commitSettlesFirst({ connection, channel }: Place): Promise<void> {
+  /** Commits the requeues of a transaction, and then its other settles. The script's commit gets the publishes. */
+  private async commitRequeuesFirst({ connection, channel }: Place): Promise<void> {
     const session = this.sessions[connection]!;
     const operations = session.state(channel)?.operations ?? [];
-    const steps = operations.map(({ step }) => step);
-    if (!steps.some(requeues) || !steps.some(({ kind }) => kind === 'publish')) return;
+    const settles = operations.filter(({ step }) => step.kind === 'settle');
+    // A nack of several messages must not overtake a settle, because it would include that message.
+    const first = settles.some(({ step }) => requeuesSeveral(step))
+      ? settles
+      : settles.filter(({ step }) => requeues(step));
+    if (first.length === 0 || first.length === operations.length) return;
     const askUnheard = async (name: string): Promise<void> => {
       const answer = await session.ask(channel, name, {});
       if (answer?.name === `${name}-ok`) session.peekHeard().get(channel)!.replies.pop();
     };
     await askUnheard('tx.rollback');
-    for (const { step, send } of operations) if (step.kind === 'settle') send();
+    for (const { send } of first) send();
     await this.requeueTogether(() => askUnheard('tx.commit'));
+    for (const settle of settles) if (!first.includes(settle)) settle.send();
+    await askUnheard('tx.commit');
+    await this.settleDown();
     for (const { step, send } of operations) if (step.kind === 'publish') send();
   }
 
