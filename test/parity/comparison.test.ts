@@ -14,6 +14,7 @@ const TWO_COPIES = 'exactly-always@2.durable.plain.persistent@3.none';
 const IN_MEMORY = 'all-always@1.not-durable.plain.transient@3.none';
 const QUORUM = 'quorum@1.durable.plain.persistent@3.none';
 const DEAD_LETTERS = 'quorum@2.durable.dead-letters.persistent@2.none';
+const CLASSIC_DEAD_LETTERS = 'exactly-synced@1.durable.dead-letters.transient@3.none';
 const BOTH_SIDES = 'quorum@1.durable.plain.persistent@3.slow@1@3';
 const AUTO_DELETE = 'all-always@2.auto-delete.priorities.persistent@1.acks@1';
 const SILENT_LEADER = 'all-synced@1.not-durable.plain.transient@3.acks@3';
@@ -99,6 +100,7 @@ const cases: readonly Case[] = [
   ['a dead letter in transit may be marked if all nodes stop', 'restart-all', DEAD_LETTERS, { marked: 2 }, {}, []],
   ['those that have arrived must not', 'restart-all', DEAD_LETTERS, { marked: 3 }, {}, ['marked']],
   ['nor must other messages', 'restart-all', QUORUM, { marked: 1 }, {}, ['marked']],
+  ['nor must those of a classic queue', 'restart-all', CLASSIC_DEAD_LETTERS, { marked: 1 }, {}, ['marked']],
   ['a hand-over marks no dead letter', 'rolling-restart', DEAD_LETTERS, { marked: 1 }, {}, ['marked']],
   ['a shovel may wait for a majority', 'majority-loss', SHOVEL, { gap: 25 }, {}, []],
   ['it must not wait for one node', 'power-loss', SHOVEL, { gap: 25 }, {}, ['gap']],

@@ -60,10 +60,10 @@ export const differences: readonly Difference[] = [
     },
   },
   {
-    // The source queue cannot commit that the dead letter has arrived, so it sends it again. RabbitMQ sends it once.
-    subject: 'all nodes stop while a dead letter is on its way',
+    // The source queue cannot commit that the dead letter has arrived, so it sends it again.
+    subject: 'all nodes stop while a dead letter of a quorum queue is on its way',
     limitOf: ({ event, queue }, measure) => {
-      const hasDeadLetters = isQueue(queue) && queue.feature === 'dead-letters';
+      const hasDeadLetters = isQueue(queue) && queue.copies === 'quorum' && queue.feature === 'dead-letters';
       return event.name === 'restart-all' && hasDeadLetters && measure === 'marked' ? IN_TRANSIT : 0;
     },
   },
