@@ -77,16 +77,20 @@ export function withoutReturnOrder(script: Script): Script {
 }
 
 /**
- * Lets the broker choose the tag of a reply consumer that it may have to refuse. If the tag is in use too, Warren reports
- * the refusal, and RabbitMQ the tag.
+ * Lets the broker choose the tag of a reply consumer that may both be invalid and reuse a tag. Warren reports the first of
+ * these faults, and RabbitMQ the second.
  */
 export function withoutDoubleRefusals(script: Script): Script {
-  const consumesReplies = (step: Step): boolean =>
-    step.kind === 'method' && step.name === 'basic.consume' && step.fields['queue'] === 'amq.rabbitmq.reply-to';
-  const first = script.findIndex(consumesReplies);
-  return script.map((step, index) => {
-    if (step.kind !== 'method' || !consumesReplies(step) || (index === first && step.fields['noAck'])) return step;
-    return { ...step, fields: { ...step.fields, consumerTag: '' } };
+  const tags = new Set<unknown>();
+  let hasReplyConsumer = false;
+  return script.map((step) => {
+    if (step.kind !== 'method' || step.name !== 'basic.consume') return step;
+    const { queue, consumerTag, noAck } = step.fields;
+    const isReply = queue === 'amq.rabbitmq.reply-to';
+    const hasBothFaults = isReply && (!noAck || hasReplyConsumer) && tags.has(consumerTag);
+    tags.add(consumerTag);
+    hasReplyConsumer ||= isReply;
+    return hasBothFaults ? { ...step, fields: { ...step.fields, consumerTag: '' } } : step;
   });
 }
 
