@@ -31,7 +31,8 @@ const MEANINGS: Readonly<Record<string, string>> = {
   'max-length': '[Limit](../getting-started/queues.md#length-limits) for the number of waiting messages',
   'max-length-bytes': 'Limit for the size of their bodies. A stream deletes its oldest messages above this size',
   overflow: 'What a full queue does: `drop-head` (default), `reject-publish` or `reject-publish-dlx`',
-  'max-priority': 'The highest [priority](../getting-started/queues.md#priorities), up to 255',
+  'max-priority':
+    'The highest [priority](../getting-started/queues.md#priorities), up to 255. A value of 0 works like 1',
   'single-active-consumer': 'If `true`, only one consumer at a time gets messages',
   'consumer-timeout': 'Time in which a consumer must acknowledge a delivery. There is none by default',
   'message-ttl': '[Time](../getting-started/dead-letters.md#time-to-live) after which a waiting message expires',

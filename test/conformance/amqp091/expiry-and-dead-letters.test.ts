@@ -133,6 +133,15 @@ describe('priorities', { concurrency: true }, () => {
     assert.deepEqual(bodies, ['five', 'nine', 'five again', 'one', 'none', 'zero']);
   });
 
+  test('[130] x-max-priority 0 works like 1', async (t) => {
+    const channel = await broker.channel(t);
+    const queue = await channel.declareQueue({ arguments: { 'x-max-priority': 0 } });
+    for (const priority of [0, 1, 5]) {
+      channel.publish({ routingKey: queue, properties: { priority }, body: String(priority) });
+    }
+    assert.deepEqual(await channel.drain(queue), ['1', '5', '0']);
+  });
+
   test('[130] without x-max-priority the priority of messages has no effect', async (t) => {
     const channel = await broker.channel(t);
     const queue = await channel.declareQueue();

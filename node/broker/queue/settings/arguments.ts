@@ -302,6 +302,7 @@ export function effectiveSettings(
   const behaviour = selectedBehaviour(definition, policy);
   const deliveryLimit = isLimited ? (deliveryLimitOf(table, policy) ?? behaviour.defaultDeliveryLimit) : null;
   const messageTtlMs = numberSetting(table, policy, 'x-message-ttl');
+  const maxPriority = numberSetting(table, policy, 'x-max-priority');
   return {
     messageTtlMs: messageTtlMs === null ? null : Math.min(messageTtlMs, MESSAGE_TTL_MS_MAX),
     expiresMs: numberSetting(table, policy, 'x-expires', 1),
@@ -311,7 +312,8 @@ export function effectiveSettings(
     deadLetterExchange: stringSetting(table, policy, 'x-dead-letter-exchange'),
     deadLetterRoutingKey: stringSetting(table, policy, 'x-dead-letter-routing-key'),
     isDeadLetterKept: !isDropping && stringSetting(table, policy, 'x-dead-letter-strategy') === 'at-least-once',
-    maxPriority: numberSetting(table, policy, 'x-max-priority') ?? 0,
+    // As in RabbitMQ, a queue with this argument has at least two priorities (behaviour 130).
+    maxPriority: maxPriority === null ? 0 : Math.max(1, maxPriority),
     isSingleActive: isTrue(findField(table, 'x-single-active-consumer')),
     waitsForCommit: isTrue(findField(table, 'x-committed-delivery')),
     deliveryLimit: deliveryLimit !== null && deliveryLimit < 0 ? null : deliveryLimit,
