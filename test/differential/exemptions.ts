@@ -76,24 +76,6 @@ export function withoutReturnOrder(script: Script): Script {
   );
 }
 
-/**
- * Lets the broker choose the tag of a reply consumer that may both be invalid and reuse a tag. Warren reports the first of
- * these faults, and RabbitMQ the second.
- */
-export function withoutDoubleRefusals(script: Script): Script {
-  const tags = new Set<unknown>();
-  let hasReplyConsumer = false;
-  return script.map((step) => {
-    if (step.kind !== 'method' || step.name !== 'basic.consume') return step;
-    const { queue, consumerTag, noAck } = step.fields;
-    const isReply = queue === 'amq.rabbitmq.reply-to';
-    const hasBothFaults = isReply && (!noAck || hasReplyConsumer) && tags.has(consumerTag);
-    tags.add(consumerTag);
-    hasReplyConsumer ||= isReply;
-    return hasBothFaults ? { ...step, fields: { ...step.fields, consumerTag: '' } } : step;
-  });
-}
-
 /** RabbitMQ refuses times of more than ten years. Released versions of Warren accept them. */
 export function withoutEndlessTimes(table: TableObject): TableObject {
   const isEndless = (key: string): boolean => /^x-(expires|message-ttl)$/.test(key) && table[key] === 2 ** 53;

@@ -198,8 +198,12 @@ function subscribeRequest(channel: Channel, method: BasicConsume, asked: Consume
 
 function newConsumerTag(channel: Channel, asked: string): string {
   if (asked === '') return `amq.ctag-${random(16).toString('base64url')}`;
-  if (!channel.consuming.hasConsumer(asked)) return asked;
-  throw connectionError(ReplyCode.notAllowed, `attempt to reuse consumer tag '${asked}'`, MethodId.basicConsume);
+  if (channel.consuming.hasConsumer(asked)) throw reusedTag(asked);
+  return asked;
+}
+
+function reusedTag(consumerTag: string): Error {
+  return connectionError(ReplyCode.notAllowed, `attempt to reuse consumer tag '${consumerTag}'`, MethodId.basicConsume);
 }
 
 /**
@@ -230,6 +234,7 @@ function streamArgumentsOf({ consuming }: Channel, { definition }: Queue, method
 /** Starts a direct reply-to consumer (behaviours 124 to 126). */
 function consumeReplies(channel: Channel, method: BasicConsume): void {
   const { consuming, publishing, host } = channel;
+  if (consuming.consumer(method.consumerTag) !== null) throw reusedTag(method.consumerTag);
   if (!method.noAck) throw preconditionFailed('reply consumer cannot acknowledge', MethodId.basicConsume);
   if (consuming.replySubscription !== null) {
     throw preconditionFailed('reply consumer already set', MethodId.basicConsume);

@@ -36,6 +36,13 @@ describe('direct reply-to', { concurrency: true }, () => {
     );
   });
 
+  test('[124] a reused tag is reported before other faults of a reply consumer', async (t) => {
+    const channel = await broker.channel(t);
+    await channel.consume(await channel.declareQueue(), { consumerTag: 'used' });
+    channel.send('basic.consume', { queue: REPLY_TO, consumerTag: 'used' });
+    await channel.connection.expectClose(530, "NOT_ALLOWED - attempt to reuse consumer tag 'used'", 'basic.consume');
+  });
+
   test('[125] a request without a reply consumer is refused', async (t) => {
     const channel = await broker.channel(t);
     const queue = await channel.declareQueue();
