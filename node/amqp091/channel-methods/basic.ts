@@ -198,12 +198,8 @@ function subscribeRequest(channel: Channel, method: BasicConsume, asked: Consume
 
 function newConsumerTag(channel: Channel, asked: string): string {
   if (asked === '') return `amq.ctag-${random(16).toString('base64url')}`;
-  if (channel.consuming.hasConsumer(asked)) throw reusedTag(asked);
-  return asked;
-}
-
-function reusedTag(consumerTag: string): Error {
-  return connectionError(ReplyCode.notAllowed, `attempt to reuse consumer tag '${consumerTag}'`, MethodId.basicConsume);
+  if (channel.consuming.consumer(asked) === null) return asked;
+  throw connectionError(ReplyCode.notAllowed, `attempt to reuse consumer tag '${asked}'`, MethodId.basicConsume);
 }
 
 /**
@@ -234,20 +230,16 @@ function streamArgumentsOf({ consuming }: Channel, { definition }: Queue, method
 /** Starts a direct reply-to consumer (behaviours 124 to 126). */
 function consumeReplies(channel: Channel, method: BasicConsume): void {
   const { consuming, publishing, host } = channel;
-  if (consuming.consumer(method.consumerTag) !== null) throw reusedTag(method.consumerTag);
+  const consumerTag = newConsumerTag(channel, method.consumerTag);
   if (!method.noAck) throw preconditionFailed('reply consumer cannot acknowledge', MethodId.basicConsume);
   if (consuming.replySubscription !== null) {
     throw preconditionFailed('reply consumer already set', MethodId.basicConsume);
   }
-  const subscription = new ReplySubscription(
-    channel.host.session,
-    consuming,
-    newConsumerTag(channel, method.consumerTag),
-  );
+  const subscription = new ReplySubscription(host.session, consuming, consumerTag);
   subscription.attach(host.session.createReplyConsumer(subscription, host.nextHolderId()));
   consuming.replySubscription = subscription;
   publishing.validator.replyAddress = subscription.address;
-  if (!method.noWait) channel.send({ name: 'basic.consume-ok', consumerTag: subscription.consumerTag });
+  if (!method.noWait) channel.send({ name: 'basic.consume-ok', consumerTag });
 }
 
 /** Handles basic.cancel. An unknown tag also gets cancel-ok (behaviour 115). */

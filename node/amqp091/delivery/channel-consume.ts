@@ -100,10 +100,6 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner, Slots {
     return this.shared !== null;
   }
 
-  hasConsumer(consumerTag: string): boolean {
-    return this.consumersByTag.has(consumerTag) || this.replySubscription?.consumerTag === consumerTag;
-  }
-
   consumers(): Iterable<Consumer> {
     return this.consumersByTag.values();
   }

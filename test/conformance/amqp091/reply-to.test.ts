@@ -43,6 +43,16 @@ describe('direct reply-to', { concurrency: true }, () => {
     await channel.connection.expectClose(530, "NOT_ALLOWED - attempt to reuse consumer tag 'used'", 'basic.consume');
   });
 
+  test('[124] an ordinary consumer may use the tag of the reply consumer, which is cancelled first', async (t) => {
+    const channel = await broker.channel(t);
+    const queue = await channel.declareQueue();
+    await channel.consume(REPLY_TO, { consumerTag: 'used', noAck: true });
+    await channel.consume(queue, { consumerTag: 'used' });
+    await channel.cancel('used');
+    channel.publishTo(queue, 'a');
+    assert.equal((await channel.nextDeliveries(1))[0]?.body, 'a');
+  });
+
   test('[125] a request without a reply consumer is refused', async (t) => {
     const channel = await broker.channel(t);
     const queue = await channel.declareQueue();
