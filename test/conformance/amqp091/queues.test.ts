@@ -274,6 +274,21 @@ describe('queues', { concurrency: true }, () => {
     );
   });
 
+  test('[74] if both conditions fail, the error names the messages', async (t) => {
+    const channel = await broker.channel(t);
+    const queue = await channel.declareQueue();
+    const other = await broker.channel(t);
+    await other.qos(1);
+    await other.consume(queue);
+    channel.publishTo(queue, 'a', 'b');
+    await channel.refused(
+      'queue.delete',
+      { queue, ifEmpty: true, ifUnused: true },
+      406,
+      `PRECONDITION_FAILED - queue '${queue}' in vhost '/' not empty`,
+    );
+  });
+
   for (const end of ['cancel', 'channel', 'connection'] as const) {
     test(`[75] an auto-delete queue is deleted when its last consumer ends with its ${end}`, async (t) => {
       const observer = await broker.channel(t);

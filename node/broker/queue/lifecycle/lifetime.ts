@@ -120,9 +120,9 @@ export class Lifetime {
     isInUse: boolean,
     count: number,
   ): void {
-    const isUsed = ifUnused && isInUse;
-    if (isUsed || (ifEmpty && count > 0)) {
-      const refusal = new UnmetCondition(queueText(this.queue.definition), isUsed ? 'in use' : 'not empty');
+    const isFilled = ifEmpty && count > 0;
+    if (isFilled || (ifUnused && isInUse)) {
+      const refusal = new UnmetCondition(queueText(this.queue.definition), isFilled ? 'not empty' : 'in use');
       sink.onQueueReply(this.queue, token, { type: 'refused', refusal });
       return;
     }
