@@ -3,14 +3,14 @@
  *
  * If they differ, both brokers play the script again, with longer and longer pauses, so that a busy machine causes no
  * difference. The script fails only if no outcome of Warren equals one of RabbitMQ. In a further attempt, RabbitMQ is made to
- * requeue in Warren's order (warrens-order.ts). If only the turns of consumers differ, a last one ranks them (turns.ts).
+ * requeue in Warren's order (warrens-order.ts). If only the turns of consumers differ, a last one fixes them (turns.ts).
  */
 import type { BrokerAddress } from '../support/raw-client/connection.ts';
 import { Typed } from '../support/raw-client/table.ts';
 import { withoutKeptCopies } from './kept-copies.ts';
 import { type Outcome, Player } from './player.ts';
 import type { Script, Step } from './script.ts';
-import { differsInTurns, withRankedConsumers } from './turns.ts';
+import { withFixedTurns } from './turns.ts';
 import { WarrensOrderPlayer } from './warrens-order.ts';
 
 /** The pause after each step, for each attempt. */
@@ -21,7 +21,7 @@ export type Verdict =
   | 'equal'
   | 'equal when repeated'
   | "equal in Warren's order"
-  | 'equal with ranks'
+  | 'equal with fixed turns'
   | 'undecided'
   | 'different';
 
@@ -50,9 +50,9 @@ export class Comparison {
     }
     const reordered = await this.both(script, PAUSES_MS[2]!, WarrensOrderPlayer);
     if (firstDifference(...reordered) === Infinity) return "equal in Warren's order";
-    if (differsInTurns(script, agreed, warrens.at(-1)!, rabbits.at(-1)!)) {
-      const ranked = await this.both(withRankedConsumers(script), PAUSES_MS[2]!);
-      if (firstDifference(...ranked) === Infinity) return 'equal with ranks';
+    const fixed = withFixedTurns(script, agreed, warrens.at(-1)![agreed], rabbits.at(-1)![agreed]);
+    if (fixed !== null && firstDifference(...(await this.both(fixed, PAUSES_MS[2]!))) === Infinity) {
+      return 'equal with fixed turns';
     }
     // The attempt without pauses may have been too fast for RabbitMQ.
     return rabbits.slice(2).some((other) => firstDifference(rabbits[1]!, other) <= agreed) ? 'undecided' : 'different';

@@ -22,14 +22,16 @@ export function forQuorum(step: Step): Step {
 
 /**
  * Restricts each publish to one queue if there are dead letters. Otherwise, a queue could get a message both
- * directly and as a dead letter of another queue, in any order.
+ * directly and as a dead letter of another queue, in any order. The publishes of a transaction arrive together, so they
+ * all go to the same queue.
  */
 export function withoutRaces(script: Step[]): Step[] {
   if (!tablesOf(script).some((table) => 'x-dead-letter-exchange' in table)) return script;
+  const isTx = script.some((step) => step.kind === 'method' && step.name === 'tx.select');
   return script.map((step) => {
     if (step.kind !== 'publish') return step;
     const { CC: _copies, BCC: _blindCopies, ...headers } = Object(step.properties.headers ?? {});
-    const routingKey = /^q/.test(step.routingKey) ? step.routingKey : 'q1';
+    const routingKey = /^q/.test(step.routingKey) && !isTx ? step.routingKey : 'q1';
     return { ...step, exchange: '', routingKey, properties: { ...step.properties, headers } };
   });
 }
