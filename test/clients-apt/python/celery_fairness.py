@@ -4,6 +4,7 @@ Arguments: the port, and either `send QUEUE COUNT` or `work QUEUES GATE`. A job 
 """
 import os
 import sys
+import threading
 import time
 
 from celery import Celery
@@ -20,6 +21,9 @@ def job(queue):
 
 
 if command == "work":
+    # In a process with one thread, Celery's handler of SIGTERM raises an exception wherever the worker is. In the middle
+    # of a job's result, that can leave a lock held, and the worker never ends. With two threads, it stops between events.
+    threading.Thread(target=threading.Event().wait, daemon=True).start()
     # One process gives a prefetch of 4 on every machine.
     app.worker_main(["-q", "worker", "-c", "1", "-Q", queues, "-n", f"worker-{os.getpid()}"])
 else:
