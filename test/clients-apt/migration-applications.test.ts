@@ -120,7 +120,6 @@ async function beginCutover(): Promise<{ finished: Promise<string>; owner: Local
   // The task exists since an earlier abort. The cutover has begun when it has closed the clients.
   const begun = eventually(true, () => faults.length > faultCount).then(() => ownerOfCutover(operator));
   const owner = await Promise.race([begun, finished.then(assert.fail)]);
-  shop.isLedgerStalled = false;
   shop.celeryWorker!.signal('SIGCONT');
   const ledger = shop.arrivals.find(({ feed }) => feed === shop.ledger)!.numbers;
   const countBefore = ledger.size;
@@ -193,6 +192,8 @@ async function buildBacklog(): Promise<void> {
   const marks = feeds.map((feed) => feed.confirmed + (feed === shop.ledger ? BACKLOG : 2));
   shop.ledger.burst = BACKLOG;
   await eventually(true, () => feeds.every(({ confirmed }, index) => confirmed >= marks[index]!));
+  // A consumer hangs until its connection ends. The cutover can give it a new one before the test has noticed.
+  shop.isLedgerStalled = false;
 }
 
 async function ownerOfCutover(asked: LocalNode): Promise<LocalNode> {
