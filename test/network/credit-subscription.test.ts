@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FEATURE_LEVEL } from '../../cluster/metadata/features.ts';
 import { SystemTimers } from '../../node/base/timers.ts';
 import { SettleOutcome } from '../../node/broker/queue/queue.ts';
 import { CreditSubscription } from '../../node/network/consuming/credit-subscription.ts';
@@ -56,8 +55,6 @@ class Receiver extends CreditSubscription {
 
 async function setUp(node: 'a' | 'b', count: number, values: Parameters<typeof tableOf>[0] = {}, windowBytesMax = 1e6) {
   const two = new TwoBrokers({ windowBytesMax });
-  for (const { metadata } of [two.a, two.b]) metadata.view.put('cluster', { clusterId: 'c', name: 'c' });
-  two.apply({ type: 'raise-feature-level', level: FEATURE_LEVEL });
   await two.a.session().declareQueue(queueRequest('dead'));
   await two.a.session().declareQueue(queueRequest('q', { isDurable: true, arguments: tableOf(values) }));
   const client = new Client(two.a);

@@ -50,7 +50,6 @@ class BlockedSink extends RecordingSink {
 /** A leads the queue `sick`, and B the queue `well`. Both are bound to amq.fanout. The publishers are on B. */
 async function setUp() {
   const two = new TwoBrokers();
-  two.apply({ type: 'found-cluster', clusterId: 'c', name: 'c', defaults: [] });
   const consumers = { sick: new Client(two.a), well: new Client(two.b) };
   for (const [destination, client] of Object.entries(consumers)) {
     const session = client.world.session();

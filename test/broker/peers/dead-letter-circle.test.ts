@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FEATURE_LEVEL, hasFeature } from '../../../cluster/metadata/features.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { Client } from '../support/client.ts';
 import { TwoBrokers } from '../support/two-brokers.ts';
@@ -22,9 +21,6 @@ function argumentsOf(target: string): FieldTable {
 
 test('a message that expires in a cycle over two nodes is dropped before its second round', async () => {
   const two = new TwoBrokers();
-  two.apply({ type: 'found-cluster', clusterId: 'c', name: 'c', defaults: [] });
-  two.apply({ type: 'raise-feature-level', level: FEATURE_LEVEL });
-  assert.ok(hasFeature(two.a.metadata.view, 'counted_deaths'));
   await two.a.session().declareQueue(queueRequest('here', { isDurable: true, arguments: argumentsOf('there') }));
   await two.b.session().declareQueue(queueRequest('there', { isDurable: true, arguments: argumentsOf('here') }));
   new Client(two.a).publish('around', 'here');

@@ -12,11 +12,8 @@ import { queueRequest } from '../support/world.ts';
 
 const QUORUM = { isDurable: true, arguments: tableOf({ 'x-queue-type': 'quorum' }) };
 
-function cluster(unsettledMax = Number.POSITIVE_INFINITY, level = FEATURE_LEVEL): TwoBrokers {
-  const two = new TwoBrokers({ unsettledMax, windowBytesMax: 2 ** 30 });
-  two.apply({ type: 'found-cluster', clusterId: 'c', name: 'c', defaults: [] });
-  two.apply({ type: 'raise-feature-level', level });
-  return two;
+function cluster(unsettledMax = Number.POSITIVE_INFINITY, featureLevel = FEATURE_LEVEL): TwoBrokers {
+  return new TwoBrokers({ featureLevel, unsettledMax, windowBytesMax: 2 ** 30 });
 }
 
 /** Declares a queue on A, and fills it. */

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import { Refusal } from '../../../node/broker/base/refusal.ts';
 import { FAN_OUT_BYTES_MAX } from '../../../node/broker/publishing/queue-writer.ts';
 import { Client } from '../support/client.ts';
@@ -11,9 +12,7 @@ import { queueRequest, RecordingSink } from '../support/world.ts';
 
 /** Binds the queues to amq.fanout. Every second one is durable. */
 async function setUp(featureLevel: number, names = ['a', 'b', 'c', 'd']) {
-  const two = new TwoBrokers();
-  two.apply({ type: 'found-cluster', clusterId: 'c', name: 'c', defaults: [] });
-  two.apply({ type: 'raise-feature-level', level: featureLevel });
+  const two = new TwoBrokers({ featureLevel });
   const session = two.a.session();
   const consumers: Client[] = [];
   for (const [index, destination] of names.entries()) {
@@ -38,7 +37,8 @@ async function setUp(featureLevel: number, names = ['a', 'b', 'c', 'd']) {
 for (const [level, bytes, copies] of [
   [2, 5000, 4],
   [3, 5000, 1],
-  [3, 100_000, 1],
+  [FEATURE_LEVEL, 5000, 1],
+  [FEATURE_LEVEL, 100_000, 1],
 ] as const) {
   test(`at feature level ${level}, the link carries ${copies} x ${bytes} bytes for four queues`, async () => {
     const { two, consumers, bodies, publish } = await setUp(level);
@@ -54,7 +54,7 @@ test('each queue gets each message once and in order, and each is confirmed, whe
   const steps = fc.array(fc.constantFrom(10, 30_000, 70_000, 'turns', 'request', 'answer', 'cut'), { minLength: 20 });
   await fc.assert(
     fc.asyncProperty(steps, async (chosen) => {
-      const { two, consumers, sink, bodies, publish } = await setUp(3);
+      const { two, consumers, sink, bodies, publish } = await setUp(FEATURE_LEVEL);
       for (const step of chosen) {
         if (typeof step === 'number') publish(step);
         else if (step === 'turns') two.turns();
@@ -77,7 +77,7 @@ test('each queue gets each message once and in order, and each is confirmed, whe
 
 test('a publisher pauses while too many copies of its transient messages are unanswered', async (t) => {
   const names = Array.from({ length: 100 }, (_, i) => `q${i}`);
-  const { two, sink, publish } = await setUp(3, names);
+  const { two, sink, publish } = await setUp(FEATURE_LEVEL, names);
   const { mock } = t.mock.method(sink, 'onPublisherFlow');
   const flows = () => mock.calls.map((call) => call.arguments[0]);
   const bytes = Math.floor((0.6 * FAN_OUT_BYTES_MAX) / names.length);

@@ -18,10 +18,8 @@ const KINDS = [
 ] as const;
 
 /** A queue on A, and a client of B. */
-async function scene(options = {}, level = FEATURE_LEVEL) {
-  const two = new TwoBrokers({ windowBytesMax: 2 ** 30 });
-  two.apply({ type: 'found-cluster', clusterId: 'c', name: 'c', defaults: [] });
-  two.apply({ type: 'raise-feature-level', level });
+async function scene(options = {}, featureLevel = FEATURE_LEVEL) {
+  const two = new TwoBrokers({ featureLevel, windowBytesMax: 2 ** 30 });
   await two.a.session().declareQueue(queueRequest('q', options));
   const publisher = new Client(two.a);
   const client = new Client(two.b);

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
 import { Client } from '../support/client.ts';
 import { TwoBrokers } from '../support/two-brokers.ts';
@@ -11,10 +12,8 @@ const MIB = 1024 * 1024;
 /** Larger than the high-water mark of a link. */
 const LARGE = 'x'.repeat(10 * MIB);
 
-async function setUp(featureLevel = 3) {
-  const two = new TwoBrokers({ windowBytesMax: 100 * MIB });
-  two.apply({ type: 'found-cluster', clusterId: 'c', name: 'c', defaults: [] });
-  two.apply({ type: 'raise-feature-level', level: featureLevel });
+async function setUp(featureLevel = FEATURE_LEVEL) {
+  const two = new TwoBrokers({ featureLevel, windowBytesMax: 100 * MIB });
   for (const name of ['p', 'q']) await two.a.session().declareQueue(queueRequest(name));
   two.settle();
   return two;
@@ -24,8 +23,8 @@ for (const [what, from, to, network] of [
   ['publishes', 'b', 'a', 'networkB'],
   ['deliveries', 'a', 'b', 'networkA'],
 ] as const) {
-  for (const level of [2, 3]) {
-    test(`at feature level ${level}, small messages ${level === 3 ? 'overtake' : 'follow'} large ${what} of another queue`, async () => {
+  for (const level of [2, FEATURE_LEVEL]) {
+    test(`at feature level ${level}, small messages ${level === 2 ? 'follow' : 'overtake'} large ${what} of another queue`, async () => {
       const two = await setUp(level);
       const [large, small, publisher] = [new Client(two[to]), new Client(two[to]), new Client(two[from])];
       large.subscribe({}, large.queue('p'));
@@ -42,8 +41,8 @@ for (const [what, from, to, network] of [
       } while (small.bodies.length === 0 && two[network].step());
       assert.deepEqual(small.bodies, ['small']);
       const { takenBytes } = two[network];
-      assert.ok(level === 3 ? takenBytes < MIB : takenBytes > LARGE.length, `${takenBytes} bytes were before it`);
-      assert.equal(kinds.has(FrameKind.largeQueueRequest) || kinds.has(FrameKind.largeQueueAnswer), level === 3);
+      assert.ok(level > 2 ? takenBytes < MIB : takenBytes > LARGE.length, `${takenBytes} bytes were before it`);
+      assert.equal(kinds.has(FrameKind.largeQueueRequest) || kinds.has(FrameKind.largeQueueAnswer), level > 2);
       two.settle();
       assert.ok(large.bodies.length === bodies.length && large.bodies.every((body, i) => body === bodies[i]));
     });

@@ -431,15 +431,13 @@ describe('a node fails', () => {
     assert.deepEqual(onA.bodies, ['1', 'from the new life']);
   });
 
-  test('the leader is down: publishes are rejected, consumers wait, and errors name the node', async () => {
+  test('the leader has ended: publishes are rejected, consumers wait, and errors name the node', async () => {
     const { two, onB } = await setUp();
     onB.subscribe();
     two.settle();
     two.cut();
     onB.publish('unanswered');
-    const node = two.b.metadata.view.get('nodes', NODE_A)!;
-    two.b.metadata.view.put('nodes', { ...node, isUp: false });
-    two.b.broker.onChanges(two.b.metadata.view.takeChanges());
+    two.b.metadata.apply({ type: 'node-down', nodeId: NODE_A, incarnation: 1, hasEnded: true });
     two.settle();
     assert.deepEqual(onB.sink.done, [[1, false]]);
     assert.deepEqual(onB.cancels, []);

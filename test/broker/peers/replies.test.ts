@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { HELD_REPLY_BYTES_MAX } from '../../../node/broker/front-end/reply-to.ts';
 import { PublishResult } from '../../../node/broker/front-end/session.ts';
 import { Client } from '../support/client.ts';
-import { TwoBrokers } from '../support/two-brokers.ts';
+import { NODE_A, TwoBrokers } from '../support/two-brokers.ts';
 
 function conversation() {
   const two = new TwoBrokers();
@@ -36,13 +36,14 @@ test('a reply to a client of the same node needs no link', () => {
   assert.deepEqual(asker.bodies, ['here']);
 });
 
-test('a closed consumer gets no reply, and an address on an unreachable node is unroutable', () => {
+test('a closed consumer gets no reply, and an address on a node that has ended is unroutable', () => {
   const { two, asker, server, reply } = conversation();
   reply.close();
   assert.equal(server.publish('late', reply.address), PublishResult.accepted, 'only its node knows');
   two.settle();
   assert.deepEqual(asker.bodies, []);
   two.cut();
+  two.apply({ type: 'node-down', nodeId: NODE_A, incarnation: 1, hasEnded: true });
   assert.equal(server.publish('lost', reply.address), PublishResult.unroutable);
   for (const address of [`${reply.address}x`, 'amq.rabbitmq.reply-to.damaged']) {
     assert.equal(server.publish('lost', address), PublishResult.unroutable);

@@ -1,7 +1,6 @@
 /** Delayed retries of a consumer on broker B, while broker A leads the queue. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import { FAILURE, type Modification, SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { tableOf } from '../../support/queues/test-bench.ts';
 import { Client } from '../support/client.ts';
@@ -12,8 +11,6 @@ const RETRY = { 'x-delayed-retry-type': 'all', 'x-delayed-retry-min': 500, 'x-de
 
 test('through another node, rejects and crashes are failures, nacks are not, and a close or the end of the node is not delayed', async () => {
   const two = new TwoBrokers();
-  for (const { metadata } of [two.a, two.b]) metadata.view.put('cluster', { clusterId: 'c', name: 'c' });
-  two.apply({ type: 'raise-feature-level', level: FEATURE_LEVEL });
   await two.a.session().declareQueue(queueRequest('q', { isDurable: true, arguments: tableOf(RETRY) }));
   const onA = new Client(two.a);
   onA.publish('a');

@@ -13,10 +13,8 @@ import { NODE_A, NODE_B, TwoBrokers } from '../support/two-brokers.ts';
 import { queueRequest } from '../support/world.ts';
 
 /** A queue on A, and a client of each node. */
-async function scene(options = {}, name = 'q', level = FEATURE_LEVEL) {
-  const two = new TwoBrokers();
-  two.apply({ type: 'found-cluster', clusterId: 'c', name: 'c', defaults: [] });
-  two.apply({ type: 'raise-feature-level', level });
+async function scene(options = {}, name = 'q', featureLevel = FEATURE_LEVEL) {
+  const two = new TwoBrokers({ featureLevel });
   await two.a.session().declareQueue(queueRequest(name, options));
   const apply = (type: 'node-down' | 'node-up' | 'end-life', nodeId: string): void => {
     two.apply({ type, nodeId, incarnation: 1 });

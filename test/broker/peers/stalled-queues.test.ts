@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import { Refusal } from '../../../node/broker/base/refusal.ts';
 import type { Publisher } from '../../../node/broker/front-end/session.ts';
 import { CHECK_INTERVAL_MS } from '../../../node/broker/proxy/stalled-queues.ts';
@@ -45,8 +44,6 @@ class Sender extends RecordingSink {
 
 async function scene(keptBytesMax = 32 * MIB) {
   const two = new TwoBrokers({ keptBytesMax, windowBytesMax: 100 * MIB });
-  two.apply({ type: 'found-cluster', clusterId: 'c', name: 'c', defaults: [] });
-  two.apply({ type: 'raise-feature-level', level: FEATURE_LEVEL });
   const worldOf = (name: string) => (name.startsWith('far') ? two.a : two.b);
   const declare = (name: string, table = {}) =>
     worldOf(name)

@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import { Refusal } from '../../../node/broker/base/refusal.ts';
 import { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
 import { startBroker } from '../../support/broker/broker.ts';
@@ -17,8 +16,6 @@ const COUNT = 600;
 
 async function scene(isTransactional = false) {
   const two = new TwoBrokers();
-  two.apply({ type: 'found-cluster', clusterId: 'c', name: 'c', defaults: [] });
-  two.apply({ type: 'raise-feature-level', level: FEATURE_LEVEL });
   const queues: LocalQueue[] = [];
   for (let i = 0; i < COUNT; i++) {
     const [world, destination] = [i % 2 === 0 ? two.b : two.a, `q${i}`];

@@ -24,7 +24,8 @@ const asArguments = (values: Values): Values =>
 function worldAt(featureLevel: number) {
   const world = new World({
     hasRealQueues: true,
-    putRows: (state) => state.put('cluster', { clusterId: 'c', name: 'c', featureLevel }),
+    featureLevel,
+    putRows: () => {},
   });
   /** Resolves with the refusal, or with 'ok'. */
   const declare = (name: string, values: Values): Promise<string> =>

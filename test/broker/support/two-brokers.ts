@@ -3,6 +3,7 @@
  * on it. The test decides when frames arrive. It can cut and restore the link, which loses the frames in transit.
  */
 import type { Command, CommandReply } from '../../../cluster/metadata/commands.ts';
+import { FEATURE_LEVEL, featureLevelOf } from '../../../cluster/metadata/features.ts';
 import type { FrameHandler, PeerIdentity, PeerListener } from '../../../cluster/peer-network.ts';
 import { HeldFrames } from '../../support/held-frames.ts';
 import { World, type WorldOptions } from './world.ts';
@@ -64,8 +65,8 @@ export class TwoBrokers {
   private links = 0;
   private readonly commands: Command[] = [];
 
-  constructor(options: Pick<WorldOptions, 'windowBytesMax' | 'unsettledMax' | 'keptBytesMax'> = {}) {
-    this.options = options;
+  constructor(options: Pick<WorldOptions, 'featureLevel' | 'windowBytesMax' | 'unsettledMax' | 'keptBytesMax'> = {}) {
+    this.options = { featureLevel: FEATURE_LEVEL, ...options };
     this.a = this.world(this.networkA);
     this.b = this.world(this.networkB);
     this.join();
@@ -92,7 +93,8 @@ export class TwoBrokers {
   }
 
   private register({ nodeId, name, incarnation, kind }: PeerIdentity): void {
-    this.apply({ type: 'register-node', node: { nodeId, name, incarnation, kind, version: '0' } });
+    const node = { nodeId, name, incarnation, kind, version: '0' };
+    this.apply({ type: 'register-node', node, featureLevel: featureLevelOf(this.a.metadata.view) });
   }
 
   /** Applies a metadata command to A, then to B. */

@@ -3,6 +3,7 @@
 import { apply } from '../../../cluster/metadata/apply.ts';
 import type { Command, CommandReply } from '../../../cluster/metadata/commands.ts';
 import type { QueueDefinition, VhostDefinition } from '../../../cluster/metadata/definitions.ts';
+import { FIRST_FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import { MetadataState } from '../../../cluster/metadata/state.ts';
 import { type MetadataClient, type MetadataListener, MetadataUnavailable } from '../../../cluster/metadata-client.ts';
 import type { PeerNetwork } from '../../../cluster/peer-network.ts';
@@ -126,6 +127,8 @@ export class RecordingSink implements PublisherSink {
 }
 
 export interface WorldOptions {
+  /** The level at which the cluster begins. */
+  readonly featureLevel?: number;
   /** Commands that are applied before the broker is created. */
   readonly before?: readonly Command[];
   /**
@@ -169,6 +172,11 @@ export class World {
 
   constructor(options: WorldOptions = {}) {
     const turn = new TurnQueue((run) => this.scheduled.push(run));
+    this.metadata.view.put('cluster', {
+      clusterId: 'c',
+      name: 'c',
+      featureLevel: options.featureLevel ?? FIRST_FEATURE_LEVEL,
+    });
     this.metadata.apply({ type: 'put-vhost', vhost: vhost('/'), mode: 'put' });
     for (const command of options.before ?? []) this.metadata.apply(command);
     options.putRows?.(this.metadata.view);

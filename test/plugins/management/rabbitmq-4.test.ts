@@ -40,8 +40,7 @@ test('a protected vhost cannot be deleted, and only an import that says so chang
 });
 
 test('before the feature work_queues, no protection is stored, and an import says so', async () => {
-  const { metadata, exchangeTypes } = new World();
-  metadata.view.put('cluster', { clusterId: 'c', name: 'c', featureLevel: levelOf('work_queues') - 1 });
+  const { metadata, exchangeTypes } = new World({ featureLevel: levelOf('work_queues') - 1 });
   const vhosts = new VhostOperations(metadata);
   await assert.rejects(vhosts.setProtected('/', true), /needs the feature flag work_queues/);
   await vhosts.setProtected('/', false);

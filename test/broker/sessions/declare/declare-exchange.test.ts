@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { rowKey } from '../../../../cluster/metadata/definitions.ts';
-import { FEATURE_LEVEL } from '../../../../cluster/metadata/features.ts';
+import { FEATURE_LEVEL, levelOf } from '../../../../cluster/metadata/features.ts';
 import type { DeclareExchange } from '../../../../node/broker/front-end/session.ts';
 import { randomType } from '../../../../node/plugins/random/exchange.ts';
 import type { FieldValue } from '../../../../proto/amqp091/field-table.ts';
@@ -18,7 +18,7 @@ const precondition = (message: string) => ({ kind: 'precondition-failed', messag
 const denied = (message: string) => ({ kind: 'access-refused', message });
 
 test('behaviour 46: an unknown exchange type is an invalid command, and a failed precondition with broker_links', async () => {
-  const world = new World();
+  const world = new World({ featureLevel: levelOf('broker_links') - 1 });
   world.exchangeTypes.add({ ...randomType, name: 'x-federation-upstream' }, assert.ifError);
   for (const [type, message] of [
     ['nope', /^unknown exchange type 'nope'$/],
@@ -26,7 +26,7 @@ test('behaviour 46: an unknown exchange type is an invalid command, and a failed
   ] as const) {
     await assert.rejects(declare(world, 'x', { type }), { kind: 'command-invalid', message });
   }
-  world.metadata.view.put('cluster', { clusterId: 'c', name: 'c', featureLevel: FEATURE_LEVEL });
+  world.metadata.apply({ type: 'raise-feature-level', level: FEATURE_LEVEL });
   for (const type of ['nope', '', 'Direct'])
     await assert.rejects(declare(world, 'x', { type }), precondition(`unknown exchange type '${type}'`));
   await declare(world, 'x', { type: 'x-federation-upstream' });
@@ -38,12 +38,11 @@ for (const [name, feature] of [
   ['x-other', 'plugin_exchanges'],
 ] as const) {
   test(`an exchange of type ${name} is created once every node of the cluster supports ${feature}`, async () => {
-    const world = new World();
+    const world = new World({ featureLevel: levelOf(feature) - 1 });
     world.exchangeTypes.add({ ...randomType, name }, assert.ifError);
     const message = `exchange type '${name}' needs the feature flag ${feature}: upgrade all nodes, then run 'warrenctl enable_feature_flag all'`;
     await assert.rejects(declare(world, 'x', { type: name }), precondition(message));
     assert.deepEqual(world.metadata.proposed, []);
-    world.metadata.apply({ type: 'found-cluster', clusterId: 'c', name: 'c', defaults: [] });
     const node = { nodeId: 'n', name: 'rabbit@n', incarnation: 1, kind: 'disc', version: '0' } as const;
     world.metadata.apply({ type: 'register-node', node, featureLevel: FEATURE_LEVEL });
     await declare(world, 'x', { type: name });
