@@ -5,7 +5,6 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { FEATURE_LEVEL } from '../../cluster/metadata/features.ts';
 import { RELEASES } from '../support/releases.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
@@ -13,8 +12,8 @@ import { temporaryFolder } from '../support/temporary-folder.ts';
 /** The last release with a feature level. A level has the number of its data format. */
 export type Release = `level${number}`;
 
-/** The last release that lacks features of this checkout. */
-export const PREVIOUS_RELEASE: Release = `level${RELEASES.findLast(({ format }) => format < FEATURE_LEVEL)!.format}`;
+/** The last release. It may have all features of this checkout. */
+export const PREVIOUS_RELEASE: Release = `level${RELEASES.at(-1)!.format}`;
 
 /** The programs that were built. */
 const programs = new Map<string, string>();

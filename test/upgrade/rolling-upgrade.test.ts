@@ -23,7 +23,7 @@ const PER_SECOND = 20;
 /** Time that clients may need to reconnect, in addition to the restart itself. */
 const PAUSE_MS = 5000;
 
-for (const release of sampleOf<Release>(['level8', PREVIOUS_RELEASE])) {
+for (const release of sampleOf<Release>(['level8', 'level15', PREVIOUS_RELEASE])) {
   test(`a held upgrade from ${release} is rolled back, repeated and enabled: every queue serves, and nothing is lost`, (context) =>
     upgradeTwice(context, release));
 }
@@ -37,6 +37,7 @@ async function upgradeTwice(context: TestContext, release: Release): Promise<voi
   const enable = (node: UpgradedNode, expected: RegExp) =>
     eventually(true, async () => expected.test(await node.control('enable_feature_flag', 'all').catch(String)));
   const format = formatOf(first);
+  const lacksFeatures = format < FEATURE_LEVEL;
   if (release === 'level8') {
     await assert.rejects(first.control('backup', '-'), /runs a version without this command. Upgrade the node/);
   }
@@ -45,7 +46,7 @@ async function upgradeTwice(context: TestContext, release: Release): Promise<voi
   for (const node of nodes) await restart(node, () => node.start(null, node === last ? HOLD : {}));
   await first.control('pre_stop');
   await restart(first, async () => {
-    await enable(second, /warren1@localhost is down/);
+    if (lacksFeatures) await enable(second, /warren1@localhost is down/);
     rmSync(first.dataDir, { recursive: true });
     await first.start(null);
   });
@@ -55,7 +56,7 @@ async function upgradeTwice(context: TestContext, release: Release): Promise<voi
 
   for (const node of nodes) {
     await restart(node, () => node.start(null, HOLD));
-    if (node !== last) await enable(first, /warren3@localhost runs Warren 0\./);
+    if (lacksFeatures && node !== last) await enable(first, /warren3@localhost runs Warren 0\./);
   }
   if (!mirrorsBacklogs(first)) assert.deepEqual(await mirrorsOfBacklogs(last), [0, 0]);
   await enable(first, /^$/);
@@ -65,7 +66,7 @@ async function upgradeTwice(context: TestContext, release: Release): Promise<voi
     await assert.rejects(last.start(old), /was written by a newer version/);
     await last.start(null);
   };
-  await restart(last, startAgain);
+  if (lacksFeatures) await restart(last, startAgain);
   await finish();
 }
 

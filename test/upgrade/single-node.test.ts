@@ -13,14 +13,14 @@ import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 import { eventually } from '../support/wait-for.ts';
 import { formatOf, HOLD } from './node.ts';
-import { oldRelease, PREVIOUS_RELEASE, type Release } from './old-release.ts';
+import { oldRelease, type Release } from './old-release.ts';
 
 const TYPES = ['classic', 'quorum', 'stream'];
 const PORTS = { 'mqtt.listeners.tcp.default': '127.0.0.1:0', 'distribution.port': '0' };
 
 for (const [release, feature] of [
   ['level8', 'compact_commits'],
-  [PREVIOUS_RELEASE, 'shared_prefetch'],
+  ['level15', 'shared_prefetch'],
 ] as const) {
   test(`a single node is rolled back to ${release} after a crash, and enables its features on request`, (context) =>
     rollBack(context, release, feature));

@@ -7,8 +7,10 @@ import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from 'node:tls';
+import { FEATURE_LEVEL } from '../../../../cluster/metadata/features.ts';
 import { patiently } from '../../../chaos/patiently.ts';
 import { TestAuthority } from '../../../support/certificates.ts';
+import { RELEASES } from '../../../support/releases.ts';
 import { repositoryRoot } from '../../../support/repository-root.ts';
 import { type Act, COMMON_ACTS, SECRET, STATUS_MS, urlOf } from '../rehearsal.ts';
 import { type ChartLife, RELEASE, versionOf } from './chart-life.ts';
@@ -42,7 +44,12 @@ export const ACTS: readonly Act<ChartLife>[] = [
 async function upgrade(life: ChartLife): Promise<void> {
   await life.upgrade();
   await expectVersion(life, repositoryRoot);
-  assert.notDeepEqual(await disabledFeatures(life), [], 'the upgrade has enabled all feature flags');
+  const hasNewFeatures = RELEASES.at(-1)!.format < FEATURE_LEVEL;
+  assert.equal(
+    (await disabledFeatures(life)).length > 0,
+    hasNewFeatures,
+    'the upgrade must hold the new feature flags',
+  );
   await life.backlog.add(urlOf(life.port));
 }
 
