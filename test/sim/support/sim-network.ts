@@ -25,6 +25,8 @@ import type { SimNode } from './sim-node.ts';
 
 const CONNECT_EVERY_MS = 25;
 const SILENCE_MS = 600;
+/** The queue in front of a slow link holds the data of this time. Control frames wait in it too. */
+const BOTTLENECK_MS = 200;
 
 interface Waiting {
   readonly channel: PeerChannel;
@@ -37,6 +39,8 @@ class Direction {
   readonly to: SimEndpoint;
   readonly lastArrivalMs: [number, number] = [0, 0];
   readonly waiting: Waiting[] = [];
+  /** The time at which a slow link has carried the bulk frames that it has taken. */
+  busyUntilMs = 0;
   queuedBytes = 0;
   takenBytes = 0;
   /** Calls of `whenSent`, with the `takenBytes` that they wait for, in ascending order. */
@@ -160,6 +164,10 @@ export class SimEndpoint implements PeerNetwork {
 export class SimNetwork {
   /** Blocked directions, by names of machines: `from>to`. */
   private readonly blocks = new Set<string>();
+  /** By name of a machine: the time before which it gets no new link. */
+  private readonly linksDelayedUntilMs = new Map<string, number>();
+  /** By name of a machine: the rate of each of its links, if it is limited. */
+  readonly bytesPerMs = new Map<string, number>();
   private readonly endpoints = new Set<SimEndpoint>();
   private readonly events: EventList;
   private readonly random: Random;
@@ -229,6 +237,11 @@ export class SimNetwork {
     }
   }
 
+  /** Lets new links of a machine wait, as a slow handshake or resolver does. Its existing links keep working. */
+  delayNewLinks(name: string, forMs: number): void {
+    this.linksDelayedUntilMs.set(name, this.events.nowMs + forMs);
+  }
+
   breakLinkAfter(delayMs: number, a: string, b: string): void {
     this.plannedBreaks++;
     this.events.after(delayMs, () => {
@@ -257,11 +270,21 @@ export class SimNetwork {
   }
 
   private fly(link: Link, direction: Direction, channel: PeerChannel, frame: Buffer): void {
-    const delayMs = this.delayMs * (0.5 + this.random.below(100) / 50);
+    const delayMs = this.delayMs * (0.5 + this.random.below(100) / 50) + this.waitMs(direction, channel, frame.length);
     const atMs = Math.max(direction.lastArrivalMs[channel], this.events.nowMs + delayMs);
     direction.lastArrivalMs[channel] = atMs;
     this.longestFlightMs = Math.max(this.longestFlightMs, delayMs);
     direction.to.post(atMs - this.events.nowMs, () => this.arrive(link, direction, channel, frame));
+  }
+
+  /** Returns the time for which a frame waits because its link is slow. */
+  private waitMs(direction: Direction, channel: PeerChannel, bytes: number): number {
+    const rate = this.bytesPerMs.get(direction.from.machine.name) ?? this.bytesPerMs.get(direction.to.machine.name);
+    if (rate === undefined) return 0;
+    const backlogMs = Math.max(0, direction.busyUntilMs - this.events.nowMs);
+    if (channel === 0) return Math.min(backlogMs, BOTTLENECK_MS);
+    direction.busyUntilMs = this.events.nowMs + backlogMs + bytes / rate;
+    return backlogMs + bytes / rate;
   }
 
   private arrive(link: Link, { from, to }: Direction, channel: PeerChannel, frame: Buffer): void {
@@ -291,7 +314,9 @@ export class SimNetwork {
   }
 
   private connectAll(): void {
-    const all = [...this.endpoints].filter((endpoint) => !endpoint.machine.isPaused);
+    const all = [...this.endpoints].filter(
+      ({ machine }) => !machine.isPaused && (this.linksDelayedUntilMs.get(machine.name) ?? 0) <= this.events.nowMs,
+    );
     for (const [i, a] of all.entries()) {
       for (const b of all.slice(i + 1)) {
         const isOpen = this.canReach(a.machine.name, b.machine.name) && this.canReach(b.machine.name, a.machine.name);
