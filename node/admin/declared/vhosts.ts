@@ -80,11 +80,9 @@ export const vhostOperations: readonly CoreOperation[] = [
     name: 'clear_global_parameter',
     group: 'Parameters',
     summary: 'Deletes a global parameter',
-    tag: 'policymaker',
     fields: { name: TEXT },
     banner: ({ name }) => `Clearing global runtime parameter "${name}" ...`,
     method: 'ClearGlobalParameter',
-    route: 'DELETE /api/global-parameters/:name',
     run: ({ name }, { parameters }) => parameters.clearGlobal(name),
   }),
   change({

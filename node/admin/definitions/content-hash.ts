@@ -8,9 +8,9 @@ import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import { QUEUE_TYPES } from '../../broker/queue/registry.ts';
+import { HASH_PARAMETER } from '../parameters/stored-parameters.ts';
 import type { Steps } from './steps.ts';
 
-export const HASH_PARAMETER = 'imported_definition_hash';
 const CHARS_PER_STEP = 64 * 1024;
 
 /** @param supported the exchange types of the node if the import skips unsupported items, otherwise null */

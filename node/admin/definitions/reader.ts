@@ -11,8 +11,7 @@ import { INTERNAL_QUEUE_PREFIX, isInternalQueue } from '../../../cluster/metadat
 import { findField } from '../../../proto/amqp091/field-table.ts';
 import { isObject } from '../../../proto/base/json.ts';
 import { DEFAULT_HASHING_ALGORITHM, type PasswordHash } from '../../access/password-hash.ts';
-import { CLUSTER_NAME, OPERATOR_POLICY, VHOST_LIMITS } from '../parameters/stored-parameters.ts';
-import { HASH_PARAMETER } from './content-hash.ts';
+import { CLUSTER_NAME, HASH_PARAMETER, OPERATOR_POLICY, VHOST_LIMITS } from '../parameters/stored-parameters.ts';
 import { type DefinitionsDocument, documentOfLists, type Json, parseDocument, UnreadableDocument } from './document.ts';
 import { FieldReader, found, namedValues, parameterValue, placeText, shortened } from './fields.ts';
 import { runAtOnce, type Steps } from './steps.ts';

@@ -6,6 +6,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type ParameterDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import { CLUSTER_KEY } from '../../../cluster/metadata/keys.ts';
+import { BEHAVIOUR_PARAMETER } from '../../../cluster/metadata/quorum-behaviour.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { PlainValue } from '../../../proto/amqp091/plain-table.ts';
 import { HIDDEN } from '../../config/secret.ts';
@@ -16,6 +17,9 @@ import { namedVhostLimits } from '../vhosts/limits.ts';
 /** Names of global parameters. */
 export const CLUSTER_NAME = 'cluster_name';
 export const CLUSTER_ID = 'internal_cluster_id';
+export const HASH_PARAMETER = 'imported_definition_hash';
+/** The names of the global parameters with which plugins admit clients to a vhost. */
+const LOGIN_PARAMETER = /vhost/;
 /** Names of components. */
 export const OPERATOR_POLICY = 'operator_policy';
 export const VHOST_LIMITS = 'vhost-limits';
@@ -25,6 +29,11 @@ export const LIMITS = 'limits';
 export type ParameterKey = Omit<ParameterDefinition, 'value' | 'user' | 'backend'>;
 export type GlobalParameter = { readonly name: string; readonly value: PlainValue };
 export type Parameter = GlobalParameter & ParameterKey;
+
+/** Returns whether the broker reads a global parameter, which then concerns every vhost. */
+export function isReadByBroker(name: string): boolean {
+  return [CLUSTER_NAME, CLUSTER_ID, HASH_PARAMETER, BEHAVIOUR_PARAMETER].includes(name) || LOGIN_PARAMETER.test(name);
+}
 
 export function vhostParameters(view: MetadataView): readonly Parameter[] {
   const stored = [...view.rows('parameters')].filter(({ vhost }) => vhost !== '');

@@ -57,7 +57,6 @@ test('a policymaker cannot use parameters to lift limits, and cannot read the li
     ['DELETE /parameters/vhost-limits/%2F/limits', null, 401],
     ['PUT /parameters/operator_policy/%2F/p', { value: POLICY }, 401],
     ['DELETE /parameters/operator_policy/%2F/p', null, 401],
-    ['PUT /global-parameters/cluster_name', { value: 'mine' }, 401],
     ['GET /user-limits/guest', null, 401],
     ['GET /user-limits', null, 200, []],
   ]);
@@ -71,6 +70,29 @@ test('a policymaker cannot use parameters to lift limits, and cannot read the li
       /^Validation failed\n\ncomponent shovel not found; enable the plugin rabbitmq_shovel\n$/,
     ],
     ['GET /parameters', null, 200, []],
+  ]);
+});
+
+test('a policymaker changes only the global parameters that have no effect on the broker', async (t) => {
+  const { api } = await startApiNode(t);
+  const policymaker = await userWithTag(api, 'policymaker');
+  for (const [name, value] of [
+    ['cluster_name', 'mine'],
+    ['quorum_queue_behaviour', '4.0'],
+    ['mqtt_default_vhosts', { 'CN=pump': '/' }],
+    ['mqtt_port_to_vhost_mapping', { 1883: '/' }],
+    ['imported_definition_hash', 'abc'],
+  ] as const) {
+    await runSteps(policymaker, [[`PUT /global-parameters/${name}`, { value }, 401]]);
+    await api.ok('PUT', `/api/global-parameters/${name}`, { value });
+    await runSteps(policymaker, [
+      [`DELETE /global-parameters/${name}`, null, 401],
+      [`GET /global-parameters/${name}`, null, 200, { name, value }],
+    ]);
+  }
+  await runSteps(policymaker, [
+    ['PUT /global-parameters/own', { value: 1 }, 201],
+    ['DELETE /global-parameters/own', null, 204],
   ]);
 });
 

@@ -1,7 +1,7 @@
 /** Routes for the parameters of virtual hosts and for global parameters. */
 import type { BrokerOperations } from '../../../../admin/operations.ts';
 import { isOperatorComponent } from '../../../../admin/parameters/parameter-operations.ts';
-import { CLUSTER_NAME, OPERATOR_POLICY, type Parameter } from '../../../../admin/parameters/stored-parameters.ts';
+import { isReadByBroker, OPERATOR_POLICY, type Parameter } from '../../../../admin/parameters/stored-parameters.ts';
 import { checkTag } from '../../../../http/login.ts';
 import { type ApiRequest, json, NO_CONTENT, type Route } from '../../../../http/route.ts';
 import { checkUnrestricted } from '../../restrictions.ts';
@@ -66,14 +66,28 @@ export const parameterRoutes: readonly Route[] = [
     method: 'PUT',
     path: '/api/global-parameters/:name',
     tag: 'policymaker',
-    summary: 'Sets a global parameter. cluster_name needs the tag administrator.',
+    summary: 'Sets a global parameter. Those that the broker reads need the tag administrator.',
     body: { value: { type: 'object', isRequired: true, text: 'An object, or any other JSON value.' } },
-    handle: async ({ params: { name = '' }, body, user }, { parameters }) => {
-      if (name === CLUSTER_NAME) checkTag(user, 'administrator');
-      return putAnswer(await parameters.setGlobal(name, JSON.stringify(required(body, 'value'))));
+    handle: async (request, { parameters }) =>
+      putAnswer(await parameters.setGlobal(changeableName(request), JSON.stringify(required(request.body, 'value')))),
+  },
+  {
+    method: 'DELETE',
+    path: '/api/global-parameters/:name',
+    tag: 'policymaker',
+    summary: 'Deletes a global parameter. Those that the broker reads need the tag administrator.',
+    handle: async (request, { parameters }) => {
+      await parameters.clearGlobal(changeableName(request));
+      return NO_CONTENT;
     },
   },
 ];
+
+/** Returns the name of the global parameter in the path. @throws ApiError if the user may not change it */
+function changeableName({ params: { name = '' }, user }: ApiRequest): string {
+  if (isReadByBroker(name)) checkTag(user, 'administrator');
+  return name;
+}
 
 /** Applies the rules of the routes for limits and operator policies, which are parameters too. @throws ApiError */
 function checkChange({ params: { component = '' }, user }: ApiRequest, { node }: BrokerOperations): void {
