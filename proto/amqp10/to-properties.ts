@@ -14,7 +14,7 @@ import { ByteWriter } from '../base/byte-writer.ts';
 import { copyBytes } from '../base/copy-bytes.ts';
 import { equalsRange } from '../base/equals-range.ts';
 import { readU32BE } from '../base/integers.ts';
-import { ENCODED_TYPE } from '../entry/message.ts';
+import { ENCODED_TYPE, NO_KEYS } from '../entry/message.ts';
 import { DELIVERY_ANNOTATIONS, reservedKey } from './annotate.ts';
 import { Amqp10Error, decodeError } from './errors.ts';
 import { headerValueOf, SHORT_STRING_BYTES_MAX, urnOf } from './header-values.ts';
@@ -79,6 +79,8 @@ export class PropertyConverter {
   hasDeliveryAnnotations = false;
   /** For a message from a stream: where `out` has the value of x-stream-offset. */
   offsetAt = 0;
+  /** The keys in x-cc. If it is repeated, the last one counts, as for the header CC. */
+  extraRoutingKeys = NO_KEYS;
   private readonly layout: MessageLayout;
   private readonly reader: ValueReader;
   /** For each field in the bit set `present`: the offset of its format code. */
@@ -103,6 +105,7 @@ export class PropertyConverter {
   convert(streamOffset = -1): void {
     const { out } = this;
     this.streamOffset = streamOffset;
+    this.extraRoutingKeys = NO_KEYS;
     out.at = 2;
     this.flags = 0;
     this.readHeader();
@@ -131,6 +134,7 @@ export class PropertyConverter {
 
   release(): void {
     this.present = 0;
+    this.extraRoutingKeys = NO_KEYS;
     this.reader.reset();
     if (this.out.bytes.length > KEPT_BYTES_MAX) this.out = newWriter();
   }
@@ -210,7 +214,9 @@ export class PropertyConverter {
       } else if (isStored && equalsRange(NESTED_NAME, bytes, start, end)) {
         this.writeTable(start);
       } else if (equalsRange(X_CC, bytes, start, end)) {
-        this.writeNamed('CC', checkedCopies(reader.value()));
+        const copies = reader.value();
+        this.extraRoutingKeys = keysOf(copies);
+        this.writeNamed('CC', copies);
       } else if (equalsRange(X_BASIC_TYPE, bytes, start, end) && isText(bytes[end]!)) {
         this.note(Field.type, end);
         reader.skip();
@@ -401,8 +407,10 @@ function percentDecode(text: string): string {
   return Buffer.from(plain, 'latin1').toString();
 }
 
-function checkedCopies(keys: Value): Value {
-  if (keys?.type === 'list' && keys.value.every((key) => key?.type === 'string')) return keys;
+function keysOf(copies: Value): readonly string[] {
+  if (copies?.type === 'list' && copies.value.every((key) => key?.type === 'string')) {
+    return copies.value.map((key) => key.value);
+  }
   throw new Amqp10Error('invalid-field', "bad value for 'x-cc' message-annotation, expected a list of strings");
 }
 

@@ -201,6 +201,7 @@ export class NodeExplainOperations implements ExplainOperations {
     const exchange = exchangeOf(vhost, name);
     const { definition, type } = exchange;
     const message = messageWith(name, routingKey, headers);
+    const routingKeys = [routingKey, ...message.extraRoutingKeys];
     const walk = walkRoute(vhost, exchange, routingKey, message);
     const storing = new Map(storingSteps(walk).map((step) => [step.exchange, step.type]));
     const tasks = storing.size === 0 ? [] : await this.parts.tasks({ vhost: vhostName, skipsGauges: true });
@@ -218,7 +219,7 @@ export class NodeExplainOperations implements ExplainOperations {
       near: nearBinding(exchange, routingKey),
       expected:
         queue === null ? null : { queue, exists: vhost.queues.has(queue), bindings: this.bindingsTo(vhost, queue) },
-      publisher: user === null ? null : publisherOf(view, user, question, type.hasTopicPermissions),
+      publisher: user === null ? null : publisherOf(view, user, question, routingKeys, type.hasTopicPermissions),
     });
     return { ...explanation, deadLetters: walkDeadLetters(vhost, walk.queues, question, messageWith) };
   }

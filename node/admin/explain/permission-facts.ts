@@ -30,13 +30,15 @@ export function permissionOf(view: MetadataView, user: string, vhost: string, na
 export function publisherOf(
   view: MetadataView,
   user: string,
-  { vhost, exchange, routingKey }: { readonly vhost: string; readonly exchange: string; readonly routingKey: string },
+  { vhost, exchange }: { readonly vhost: string; readonly exchange: string },
+  routingKeys: readonly string[],
   isTopic: boolean,
-): { readonly user: string; readonly mayWrite: boolean; readonly mayUseKey: boolean } {
+): { readonly user: string; readonly mayWrite: boolean; readonly refusedKey: string | null } {
   const { write } = permissionOf(view, user, vhost, exchange === '' ? DEFAULT_EXCHANGE_ALIAS : exchange);
   const topic = isTopic ? view.get('topicPermissions', rowKey(user, vhost, exchange)) : null;
   const pattern = topic === null ? null : expandVariables(topic.write, { username: user, vhost, clientId: null });
-  return { user, mayWrite: write, mayUseKey: pattern === null || allows(pattern, routingKey) };
+  const refusedKey = routingKeys.find((key) => pattern !== null && !allows(pattern, key)) ?? null;
+  return { user, mayWrite: write, refusedKey };
 }
 
 /** Returns whether a permission pattern matches a name. An empty pattern matches only the empty name. */

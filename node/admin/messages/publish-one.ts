@@ -12,11 +12,16 @@ import { ANSWER_MS, type MemoryBudget, unavailable } from './waiting.ts';
 /** @returns whether the message was routed. @throws Refusal */
 export async function publishOne(session: Session, request: PublishRequest, budget: MemoryBudget): Promise<boolean> {
   const confirmed = new ConfirmedPublisher(session);
-  const route = await whenDecided(() => confirmed.publisher.route(request.exchange, request.routingKey));
-  if (route instanceof Refusal) throw route;
-  budget.check();
   const validator = new MessageValidator(session.identity.user, session.identity.tags, session.stamp);
-  const message = validator.admitParts(route.address, encodeProperties(request.properties), request.body);
+  const { route, message } = await whenDecided(() => {
+    const route = confirmed.publisher.route(request.exchange, request.routingKey);
+    if (route instanceof Refusal) throw route;
+    const message = validator.admitParts(route.address, encodeProperties(request.properties), request.body);
+    const refusal = confirmed.publisher.extraKeysRefusal(route, message.extraRoutingKeys);
+    if (refusal !== null) throw refusal;
+    return { route, message };
+  });
+  budget.check();
   const alarm = confirmed.publisher.alarmFor(route, message);
   if (alarm !== null) throw unavailable(`publishing is blocked: ${alarm}`);
   const { memoryBytes } = message;

@@ -229,7 +229,10 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
 
   // Outcomes.
 
+  /** @throws Undecided, before any state has changed */
   private publish(cached: CachedRoute, message: Message): void {
+    const refusal = this.publisher.extraKeysRefusal(cached.route, message.extraRoutingKeys);
+    if (refusal !== null) throw refusalError(refusal, MethodId.basicPublish);
     this.channel.counters.publish++;
     if (this.transaction !== null) {
       this.transaction.addPublish(cached.route, message, cached.isMandatory);

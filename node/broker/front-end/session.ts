@@ -146,6 +146,12 @@ export interface Publisher {
    * allowed.
    */
   routeAgain(exchange: string, routingKey: string, topic?: string | null): Route | Refusal;
+  /**
+   * Checks the topic permission for the keys in CC and BCC. A protocol whose messages can have them calls it for each
+   * message, before `publish` or before a transaction takes the message. Hot path.
+   * @throws Undecided
+   */
+  extraKeysRefusal(route: Route, extraRoutingKeys: readonly string[]): Refusal | null;
   /** Returns false after a change of users, permissions, policies or the topology. Call `route` again then. */
   isCurrent(route: Route): boolean;
   /**

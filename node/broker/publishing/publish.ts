@@ -149,6 +149,15 @@ export class BrokerPublisher implements Publisher {
     return route;
   }
 
+  extraKeysRefusal(route: Route, extraRoutingKeys: readonly string[]): Refusal | null {
+    for (let i = 0; i < extraRoutingKeys.length; i++) {
+      invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
+      const refusal = topicRefusal(this.identity, 'write', route.exchange, extraRoutingKeys[i]!);
+      if (refusal !== null) return refusal;
+    }
+    return null;
+  }
+
   isCurrent(route: Route): boolean {
     return route.generation === this.context.topology.generation;
   }

@@ -163,6 +163,8 @@ export class PluginChannel extends SingleChannelClient implements AlarmListener 
         const route = this.confirmed.publisher.route(exchange, routingKey);
         if (route instanceof Refusal) throw route;
         const message = this.validator.admitParts(route.address, properties, body);
+        const refusal = this.confirmed.publisher.extraKeysRefusal(route, message.extraRoutingKeys);
+        if (refusal !== null) throw refusal;
         counters.publish++;
         counters.publishToConfirm++;
         return { confirm: this.confirmed.publish(route, message) };

@@ -93,6 +93,8 @@ export class HttpClient extends SingleChannelClient implements PublisherSink {
     const { maxMessageBytes } = context.node.settings;
     if (content.body.length > maxMessageBytes) throw tooLarge('the message', maxMessageBytes, 'max_message_size');
     const message = this.validator.admitParts(route.address, content.properties, content.body);
+    const refusal = this.publisher.extraKeysRefusal(route, message.extraRoutingKeys);
+    if (refusal !== null) throw refusal;
     const alarm = this.publisher.alarmFor(route, message);
     if (alarm !== null) throw new HttpRefusal(503, `publishing is blocked by an alarm: ${alarm}`);
     if (keyDigest !== null) {

@@ -24,6 +24,7 @@ test('explain route names the queues that a published message reaches, and why i
     ['amq.topic', 'order', {}, 'queue=a', 'misses-queue,unroutable,wrong-binding', /Did you mean 'orders'/],
     ['amq.topic', 'users.a.b', {}, '', 'unroutable,wrong-binding', /Its binding keys are [^?]*$/],
     ['amq.topic', 'x', { BCC: ['orders'] }, 'user=al', 'no-write-permission,routed', /topic permission/],
+    ['amq.topic', 'orders', { CC: ['x'] }, 'user=al', 'no-write-permission,routed', /key 'x' \(topic permission/],
     ['amq.default', 'a', { CC: ['b'] }, 'user=al', 'no-write-permission,routed', /write permission/],
     ['amq.default', 'a', {}, 'queue=b', 'misses-queue,routed', /Publish with routing key 'b'/],
     ['amq.headers', '', { n: 1 }, 'queue=a', 'misses-queue,routed', /does not come to that exchange/],

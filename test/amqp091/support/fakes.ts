@@ -165,6 +165,10 @@ export class FakePublisher implements Publisher {
     return { generation: this.generation, address: new Address(exchange, routingKey), queueCount: this.queueCount };
   }
 
+  extraKeysRefusal(): null {
+    return null;
+  }
+
   isCurrent(route: Route): boolean {
     return route.generation === this.generation;
   }

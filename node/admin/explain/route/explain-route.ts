@@ -41,8 +41,8 @@ export interface RouteState {
   readonly publisher: {
     readonly user: string;
     readonly mayWrite: boolean;
-    /** Permission for the routing key, if the exchange is a topic exchange. */
-    readonly mayUseKey: boolean;
+    /** The first routing key of the message that a topic permission forbids. */
+    readonly refusedKey: string | null;
   } | null;
 }
 
@@ -67,11 +67,11 @@ function exchangeText(name: string): string {
   return name === '' ? 'the default exchange' : `exchange '${name}'`;
 }
 
-function refused({ publisher, exchange, routingKey }: RouteState): Finding | null {
+function refused({ publisher, exchange }: RouteState): Finding | null {
   if (publisher === null) return null;
-  const { user, mayWrite, mayUseKey } = publisher;
-  if (mayWrite && mayUseKey) return note('may-publish', `User '${user}' may publish it.`);
-  const what = mayWrite ? `with routing key '${routingKey}' (topic permission)` : '(write permission)';
+  const { user, mayWrite, refusedKey } = publisher;
+  if (mayWrite && refusedKey === null) return note('may-publish', `User '${user}' may publish it.`);
+  const what = mayWrite ? `with routing key '${refusedKey}' (topic permission)` : '(write permission)';
   const advice = mayWrite
     ? 'Change the pattern with set_topic_permissions.'
     : 'Change the write pattern with set_permissions.';

@@ -56,6 +56,10 @@ export class IncomingMessage {
     return this.converter.text(Field.subject);
   }
 
+  get extraRoutingKeys(): readonly string[] {
+    return this.converter.extraRoutingKeys;
+  }
+
   /** The message may point into the payload and overwrite its header, so the payload cannot be read again. */
   toMessage(address: Address, validator: MessageValidator): Message | Refusal {
     const userId = this.converter.text(Field.userId);

@@ -183,7 +183,10 @@ export class PublishingLink extends IncomingLink implements PublisherSink {
   private publish(deliveryId: number, route: Route): void {
     const { unconfirmed, publisher } = this;
     const { counters } = this.session;
-    const message = this.client.incoming.toMessage(route.address, this.client.validator);
+    const { incoming, validator } = this.client;
+    // The check comes first, because the payload must be intact if it throws Undecided.
+    const refusal = publisher.extraKeysRefusal(route, incoming.extraRoutingKeys);
+    const message = refusal ?? incoming.toMessage(route.address, validator);
     if (message instanceof Refusal) throw message;
     counters.publish++;
     if (deliveryId !== SETTLED) counters.publishToConfirm++;

@@ -7,7 +7,7 @@ import { annotated } from '../../../../proto/amqp10/annotate.ts';
 import { CHECKED_BODY_BYTES_MAX } from '../../../../proto/amqp10/outgoing-message.ts';
 import { SECTIONS_BYTES_MAX } from '../../../../proto/amqp10/stored-sections.ts';
 import { encodeValues } from '../../../../proto/amqp10/value-writer.ts';
-import { typed, type Value } from '../../../../proto/amqp10/values.ts';
+import { pairsOf, typed, type Value } from '../../../../proto/amqp10/values.ts';
 import type { FieldValue } from '../../../../proto/amqp091/field-table.ts';
 import {
   decodeProperties,
@@ -137,6 +137,11 @@ test('x-cc adds routing keys, and application properties do not', () => {
   const message = published(join(annotations(own), application({ CC: text('b'), BCC: own['x-cc'] }), BODY));
   assert.deepEqual([message.extraRoutingKeys, propertiesOf(message).type], [['a'], 't']);
   assert.deepEqual(annotationsIn(from091(propertiesOf(message))), { ...ROUTE, ...own });
+});
+
+test('the last of several x-cc routes the message', () => {
+  const pairs = ['a', 'b'].flatMap((key) => pairsOf('symbol', { 'x-cc': typed('list', [text(key)]) }));
+  assert.deepEqual(published(join(section('message-annotations', typed('map', pairs)), BODY)).extraRoutingKeys, ['b']);
 });
 
 test('values that the other protocol cannot express are left out', () => {

@@ -73,7 +73,9 @@ export function published(payload: Buffer, partBytes = payload.length, validator
   const neighbour = Buffer.alloc(30, 0xee);
   const chunk = join(neighbour, payload.subarray(0, partBytes), neighbour);
   incoming.read(parts, chunk, 30, chunk.length - 30);
+  const checkedKeys = incoming.extraRoutingKeys;
   const message = accepted(incoming.toMessage(ADDRESS, validator));
+  assert.deepEqual(message.extraRoutingKeys, checkedKeys, 'topic permissions are checked for the keys that route');
   assert.deepEqual([chunk.subarray(0, 30), chunk.subarray(-30)], [neighbour, neighbour]);
   return message;
 }

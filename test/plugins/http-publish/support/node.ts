@@ -11,10 +11,11 @@ import { HttpPublisher, pathOf } from './client.ts';
 export async function startHttpNode(
   context: { after(cleanUp: () => Promise<void>): void },
   config: StartNodeOptions['config'] = {},
+  options: StartNodeOptions = {},
 ) {
   const operables: Operable[] = [];
   const testing = { onOperable: (operable: Operable) => operables.push(operable) };
-  const { node, api } = await startApiNode(context, { httpPublish: true, config, testing });
+  const { node, api } = await startApiNode(context, { ...options, httpPublish: true, config, testing });
   const port = node.ports.httpPublish;
   assert.ok(port !== null);
   const { channel } = await amqpClient(node.ports.amqp, '/');
