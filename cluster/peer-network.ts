@@ -45,9 +45,9 @@ export interface PeerListener {
   /**
    * Called when a link has ended, except by this node's own `stop`.
    *
-   * @param isRefused true if the process at the other end has ended or is about to: it closed the connection
-   *   without a message (as the kernel does for a killed process), announced that it stops, or was replaced
-   *   by a new process. False if the link was silent, or ended for another reason.
+   * @param isRefused a hint that the process at the other end has ended: it announced that it stops, was replaced by a
+   *   new process, or the connection was closed without a message. The kernel does that for a killed process, but so may
+   *   a firewall. False if the link was silent, or ended for another reason.
    * @param isLossy true if the node answers, but one of its connections delivers no data (`peer/delivery.ts`)
    */
   onLinkDown(nodeId: string, link: number, isRefused: boolean, isLossy?: boolean): void;

@@ -30,6 +30,7 @@ import { Health, type HealthLimits } from './health.ts';
 import { Liveness } from './liveness.ts';
 import { MembershipDriver } from './membership-driver.ts';
 import { isCutOff, type Minority } from './minority.ts';
+import type { EndSign } from './node-states.ts';
 
 export interface ClusterMemberEvents extends Pick<MetadataDriverEvents, 'onFatal' | 'onLeader' | 'log'>, VotersEvents {
   /** Called every few seconds while the node has no cluster, with the reason. */
@@ -232,7 +233,7 @@ export class ClusterMember {
     const isUnreachable = (nodeId: string): boolean => nodeId !== node.nodeId && network.linkOf(nodeId) === 0;
     const endedIds = [...this.metadata.view.rows('nodes')]
       .filter(
-        ({ nodeId, hasEnded }) => isUnreachable(nodeId) && (hasEnded === true || this.liveness.isPortClosed(nodeId)),
+        ({ nodeId, hasEnded }) => isUnreachable(nodeId) && (hasEnded === true || this.liveness.isSeenEnded(nodeId)),
       )
       .map(({ nodeId }) => nodeId);
     const voters = this.metadata.status?.membership.voters ?? [];
@@ -240,11 +241,11 @@ export class ClusterMember {
     return { reason, endedIds, mayBeRelinking, isCutOff: isCutOff(voters.length, unreachableIds, endedIds) };
   }
 
-  /** Call it when the link with a node was closed, and its port refuses connections (`PortWatch`). */
-  onPortClosed(nodeId: string): void {
+  /** Call it after the end of a link, for the node's farewell and for the results of `PortWatch`. */
+  onEndSign(nodeId: string, sign: Exclude<EndSign, 'none'>): void {
     if (this.options.network.linkOf(nodeId) !== 0) return;
-    this.metadata.onPortClosed(nodeId);
-    this.liveness.onPortClosed(nodeId);
+    if (sign === 'port-closed') this.metadata.onPortClosed(nodeId);
+    this.liveness.onEndSign(nodeId, sign);
   }
 
   /**

@@ -43,7 +43,7 @@ import type { MetadataDriver } from '../raft-driver/metadata-driver.ts';
 import { REST_TICKS, TICK_MS } from '../time/pace.ts';
 import { CatchUp } from './catch-up.ts';
 import type { Health } from './health.ts';
-import { type NodeSigns, NodeStates } from './node-states.ts';
+import { type EndSign, type NodeSigns, NodeStates } from './node-states.ts';
 import { Witnesses } from './witnesses.ts';
 
 /** Ticks (50 ms each) between two `alive` messages, and between two heartbeats that confirm themselves. */
@@ -269,7 +269,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     known.linkedAtMs = nowMs;
     known.heardAtMs = nowMs;
     known.refusedAtMs = -1;
-    known.isPortClosed = false;
+    known.endSign = 'none';
     setIncarnation(known, peer.incarnation);
     this.driver.waitForAll(); // this node or the other one may have been cut off
     this.turn.markDirty(this);
@@ -282,18 +282,24 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     else this.peerOf(nodeId).refusedAtMs = isRefused ? this.clock.monotonicMs() : -1;
   }
 
-  /** Records that the node's port refuses connections, and tells the controller without waiting for a heartbeat. */
-  onPortClosed(nodeId: string): void {
+  /** Records a sign that the node's process has ended, and tells the controller without waiting for a heartbeat. */
+  onEndSign(nodeId: string, sign: Exclude<EndSign, 'none'>): void {
     const peer = this.peers.get(nodeId);
-    if (peer === undefined) return;
-    peer.isPortClosed = true;
-    if (this.driver.isController) this.proposeEnded();
+    if (peer === undefined || peer.endSign === 'farewell') return;
+    if (sign === 'port-stays-closed' && peer.endSign === 'none') return; // there was a link meanwhile
+    peer.endSign = sign;
+    if (this.driver.isController) this.proposeClosed();
     else if (this.received !== null) this.answer(this.received);
   }
 
-  /** Returns whether the node's port has refused a connection since its last link. */
-  isPortClosed(nodeId: string): boolean {
-    return this.peers.get(nodeId)?.isPortClosed === true;
+  /** Returns whether this node has at least a hint that the process of `nodeId` has ended. */
+  seemsEnded(nodeId: string): boolean {
+    return (this.peers.get(nodeId)?.endSign ?? 'none') !== 'none';
+  }
+
+  /** Returns whether this node has evidence of its own that the process of `nodeId` has ended. */
+  isSeenEnded(nodeId: string): boolean {
+    return this.seemsEnded(nodeId) && this.peerOf(nodeId).endSign !== 'port-closed';
   }
 
   onFrame(nodeId: string, link: number, frame: Uint8Array): void {
@@ -343,8 +349,9 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
 
   // Controller
 
-  private proposeEnded(): void {
-    if (this.isLeaseHeld(this.clock.monotonicMs())) this.nodeStates.proposeEnded();
+  private proposeClosed(): void {
+    const nowMs = this.clock.monotonicMs();
+    if (this.isLeaseHeld(nowMs)) this.nodeStates.proposeClosed(nowMs);
   }
 
   private beat(isRepeated: boolean): void {
@@ -426,7 +433,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     }
     this.confirm(term, this.confirmedNumber());
     for (const [other, known] of this.peers) this.repeatIfDue(other, known);
-    this.proposeEnded();
+    this.proposeClosed();
   }
 
   // All members
@@ -461,7 +468,7 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     const nowMs = this.clock.monotonicMs();
     const heard: { nodeId: string; agoMs: number }[] = [];
     for (const [other, peer] of this.peers) {
-      if (other === nodeId || peer.isPortClosed || peer.heardAtMs < this.startedAtMs) continue;
+      if (other === nodeId || peer.endSign !== 'none' || peer.heardAtMs < this.startedAtMs) continue;
       heard.push({ nodeId: other, agoMs: Math.max(0, Math.round(nowMs - peer.heardAtMs)) });
     }
     this.network.send(nodeId, link, PeerChannel.control, HeartbeatAnswerFrame.encode({ term, number, heard }));
@@ -516,7 +523,7 @@ function unknownPeer(): Peer {
     reportedAtMs: Number.NEGATIVE_INFINITY,
     linkedAtMs: Number.NEGATIVE_INFINITY,
     refusedAtMs: -1,
-    isPortClosed: false,
+    endSign: 'none',
     heardNodes: null,
     incarnation: 0,
     appliedIndex: 0,

@@ -1,10 +1,11 @@
 /**
  * Decides which nodes are up. Only the controller does this, and only while it holds its lease.
  *
- *   node-down   its process has ended, or no member has heard from it for the node time-out
+ *   node-down   its link or its port was closed, or no member has heard from it for the node time-out. These are
+ *               hints, which start a failover
  *   node-up     it is heard again
- *   end-life    its process has ended, or is silent for a minute: deletes the objects that belong to the process.
- *               Until then, a node that is down is only silent (`isOnlySilent`)
+ *   end-life    deletes the objects that belong to the process, so it needs evidence: a farewell, a new incarnation, a
+ *               port that stays closed, or a minute of silence. Until then, a node that is down is only silent
  *
  * In: the signs of life that `Liveness` collects. Out: commands for the metadata log.
  *
@@ -19,10 +20,13 @@ import type { PeerNetwork } from '../peer-network.ts';
 import type { MetadataDriver } from '../raft-driver/metadata-driver.ts';
 import { SILENCE_MS_MAX } from '../replication/silence.ts';
 
-/** Delay between a closed link and `node-down`, in which a living node can link again. See also `proposeEnded`. */
+/** Delay between a closed link and `node-down`, in which a living node can link again. See also `proposeClosed`. */
 const REFUSED_GRACE_MS = 50;
 /** How long a node must be heard before it counts as up again. */
 const STEADY_MS = 300;
+
+/** The strongest sign since the last link with a node that its process has ended. A closed port is only a hint. */
+export type EndSign = 'none' | 'port-closed' | 'port-stays-closed' | 'farewell';
 
 /** The signs of life of another node. All times are those of this node's monotonic clock. */
 export interface NodeSigns {
@@ -32,8 +36,7 @@ export interface NodeSigns {
   linkedAtMs: number;
   /** When the other end closed the link. -1 if the link is up, or ended because the node was silent. */
   refusedAtMs: number;
-  /** Whether the node's port has refused a connection since its last link. */
-  isPortClosed: boolean;
+  endSign: EndSign;
   /** The nodes that its last answer to a heartbeat of this term has named. Null without an answer. */
   heardNodes: readonly { readonly nodeId: string }[] | null;
   incarnation: number;
@@ -77,15 +80,17 @@ export class NodeStates {
    * Proposes `node-down` without delay for nodes whose port is closed, if all linked members agree. The conditions for
    * calling it are those of `propose`.
    */
-  proposeEnded(): void {
+  proposeClosed(nowMs: number): void {
     for (const { nodeId, incarnation, isUp } of this.driver.view.rows('nodes')) {
       const signs = this.life.signsOf(nodeId);
-      if (isUp === false || signs.isProposing || !signs.isPortClosed || signs.incarnation !== incarnation) continue;
-      if (!this.mayBeHeard(nodeId)) this.submitDown(nodeId, incarnation, signs, true);
+      if (isUp === false || signs.isProposing || signs.endSign === 'none' || signs.incarnation !== incarnation)
+        continue;
+      if (!this.mayBeHeard(nodeId)) this.submitDown(nodeId, incarnation, signs, nowMs);
     }
   }
 
-  private submitDown(nodeId: string, incarnation: number, signs: NodeSigns, hasEnded: boolean): void {
+  private submitDown(nodeId: string, incarnation: number, signs: NodeSigns, nowMs: number): void {
+    const hasEnded = this.hasEnded(nodeId, incarnation, signs, nowMs);
     const ended = hasEnded && hasFeature(this.driver.view, 'silent_nodes') && { hasEnded };
     this.submit(signs, { type: 'node-down', nodeId, incarnation, ...ended });
   }
@@ -100,11 +105,11 @@ export class NodeStates {
   private proposeOther({ nodeId, incarnation, isUp }: NodeDefinition, signs: NodeSigns, nowMs: number): void {
     if (isUp !== false) {
       const isDown = this.life.isSilent(nodeId, nowMs) || this.isRefused(nodeId, signs, nowMs);
-      if (isDown) this.submitDown(nodeId, incarnation, signs, this.hasEnded(nodeId, signs, nowMs));
+      if (isDown) this.submitDown(nodeId, incarnation, signs, nowMs);
     } else if (this.isBack(nodeId, signs, incarnation, nowMs)) {
       signs.endedIncarnation = 0;
       this.submit(signs, { type: 'node-up', nodeId, incarnation });
-    } else if (this.lacksEnd(nodeId, incarnation, signs) && this.hasEnded(nodeId, signs, nowMs)) {
+    } else if (this.lacksEnd(nodeId, incarnation, signs) && this.hasEnded(nodeId, incarnation, signs, nowMs)) {
       signs.endedIncarnation = incarnation;
       this.submit(signs, { type: 'end-life', nodeId, incarnation });
     }
@@ -122,9 +127,10 @@ export class NodeStates {
     return hasFeature(view, 'silent_nodes') ? isOnlySilent(view, nodeId) : signs.endedIncarnation !== incarnation;
   }
 
-  private hasEnded(nodeId: string, signs: NodeSigns, nowMs: number): boolean {
-    if (signs.isPortClosed && !this.mayBeHeard(nodeId) && this.life.isSilent(nodeId, nowMs)) return true;
-    return this.life.isSilent(nodeId, nowMs, SILENCE_MS_MAX) || this.isRefused(nodeId, signs, nowMs);
+  private hasEnded(nodeId: string, incarnation: number, signs: NodeSigns, nowMs: number): boolean {
+    if (signs.incarnation > incarnation || this.life.isSilent(nodeId, nowMs, SILENCE_MS_MAX)) return true;
+    if (signs.incarnation < incarnation) return false; // the signs are those of an earlier process
+    return signs.endSign === 'farewell' || (signs.endSign === 'port-stays-closed' && !this.mayBeHeard(nodeId));
   }
 
   /** Returns whether the other end closed the link, and no member has heard from the node since. */

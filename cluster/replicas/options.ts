@@ -32,6 +32,8 @@ export interface ReplicationLiveness {
   isWitnessed(nowMs: number): boolean;
   /** Returns true if that node has been silent for so long that its lease has expired. For the controller only. */
   isSilent(nodeId: string, nowMs: number): boolean;
+  /** Returns whether that node has said farewell, or its port was closed, since its last link with this one. */
+  seemsEnded(nodeId: string): boolean;
 }
 
 /** Implemented by MetadataPolicySource. */

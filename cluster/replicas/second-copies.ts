@@ -50,7 +50,10 @@ export function needsTwo(
 }
 
 export class SecondCopies {
-  private readonly options: Pick<ReplicationOptions, 'node' | 'metadata' | 'network' | 'health' | 'policies' | 'clock'>;
+  private readonly options: Pick<
+    ReplicationOptions,
+    'node' | 'metadata' | 'network' | 'health' | 'liveness' | 'policies' | 'clock'
+  >;
   /** By node id: the nodes that are silent or sick, or were so when they were last heard. */
   private readonly troubles = new Map<string, Trouble>();
   /** By node id: the queues that it has led until a moment ago, or until it stopped answering. */
@@ -117,7 +120,7 @@ export class SecondCopies {
     if (minInSync > 1 || replicas.length === 1 || !needsTwo(queue, this.options)) return [];
     return replicas
       .map(({ nodeId }) => nodeId)
-      .filter((nodeId) => view.get('nodes', nodeId)?.isUp !== false || isOnlySilent(view, nodeId))
+      .filter((nodeId) => view.get('nodes', nodeId)?.isUp !== false || this.isExpectedBack(nodeId))
       .filter((nodeId) => !this.isGivenUp(nodeId));
   }
 
@@ -154,6 +157,11 @@ export class SecondCopies {
   }
 
   private isOutOfOrder(nodeId: string): boolean {
-    return isOnlySilent(this.options.metadata.view, nodeId) || this.options.health.severityOf(nodeId) >= Severity.full;
+    return this.isExpectedBack(nodeId) || this.options.health.severityOf(nodeId) >= Severity.full;
+  }
+
+  /** A failover does not wait for the evidence that a closed port stays closed. */
+  private isExpectedBack(nodeId: string): boolean {
+    return isOnlySilent(this.options.metadata.view, nodeId) && !this.options.liveness.seemsEnded(nodeId);
   }
 }

@@ -85,6 +85,8 @@ export interface PeerLinksOptions {
   readonly onOtherCluster?: (peer: OwnNode) => void;
   /** Called each time a dialed node refuses a link because it has `isBrokerStopped`. */
   readonly onStoppedMember?: (peer: OwnNode) => void;
+  /** Called after `onLinkDown`, if the other node has announced that it stops. */
+  readonly onFarewell?: (nodeId: string) => void;
   /** If true, every node that knows the cookie is told that this member is stopped, and gets no link. */
   readonly isBrokerStopped?: boolean;
   /** Takes over connections of warrenctl to the port. */
@@ -341,6 +343,7 @@ export class PeerLinks implements PeerNetwork, LinkHost {
     for (const listener of this.listeners.slice(0, link.listenersTold)) {
       listener.onLinkDown(nodeId, link.number, end.isRefused, end.reason === 'lossy');
     }
+    if (end.reason === 'stopping') this.options.onFarewell?.(nodeId);
     this.connections.onUnlinked(nodeId);
   }
 

@@ -8,7 +8,7 @@
  */
 
 import { ClusterMember } from '../../cluster/membership/cluster-member.ts';
-import { patienceOf } from '../../cluster/membership/patience.ts';
+import { patienceOf, portClosedMsOf } from '../../cluster/membership/patience.ts';
 import type { NodeDefinition } from '../../cluster/metadata/definitions.ts';
 import { CLUSTER_KEY } from '../../cluster/metadata/keys.ts';
 import { nodeNameOf } from '../../cluster/metadata/node-names.ts';
@@ -94,10 +94,14 @@ export class ClusterNode {
     };
     this.outsiders = new OutsiderWarnings(parts.warnings, own, parts.options.clock);
     network.subscribe(this.outsiders);
-    this.ports = new PortWatch({
-      addressOf: (nodeId) => links.addressOf(nodeId),
-      onPortClosed: (nodeId) => member.onPortClosed(nodeId),
-    });
+    this.ports = new PortWatch(
+      {
+        addressOf: (nodeId) => links.addressOf(nodeId),
+        onPortClosed: (nodeId) => member.onEndSign(nodeId, 'port-closed'),
+        onPortStaysClosed: (nodeId) => member.onEndSign(nodeId, 'port-stays-closed'),
+      },
+      { closedMs: portClosedMsOf(parts.options.config.values.clusterNodeTimeoutMs) },
+    );
     links.subscribe(this.ports);
     this.replication = new NodeReplication({ ...parts, member, network });
     metadata.subscribe({
@@ -135,6 +139,7 @@ export class ClusterNode {
       onSuperseded: (text) => member?.onSuperseded(text) ?? false,
       onOtherCluster: (peer) => cluster.outsiders.onOtherCluster(peer),
       onStoppedMember: (peer) => member?.onStoppedMember(peer),
+      onFarewell: (nodeId) => member?.onEndSign(nodeId, 'farewell'),
       onTool: options.adminEndpoint?.adopt ?? null,
       log: (level, text) => log[level](text),
       timings: linkTimings(patience),

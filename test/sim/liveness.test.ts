@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClusterMember } from '../../cluster/membership/cluster-member.ts';
+import type { EndSign } from '../../cluster/membership/node-states.ts';
 import { FEATURE_LEVEL, levelOf } from '../../cluster/metadata/features.ts';
 import { isOnlySilent } from '../../cluster/metadata/state.ts';
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
@@ -97,11 +98,31 @@ test('a silent member of a resting cluster is down after the node time-out', () 
   assert.ok(Math.min(...times) >= 1300 && Math.max(...times) <= 1600, `${times}`);
 });
 
-const ENDS: readonly [string, readonly ('pause' | 'resume' | 'kill' | number)[], readonly string[]][] = [
-  ['a killed node has ended as soon as it is down', ['kill', 30], ['ended']],
+/** `reset` closes the links of the node, and lets no new one come up before `pass`. The signs are those of all others. */
+type Step = 'pause' | 'resume' | 'kill' | 'reset' | 'pass' | { readonly sign: Exclude<EndSign, 'none'> } | number;
+
+const ENDS: readonly [string, readonly Step[], readonly string[]][] = [
+  ['a killed node is down at once', ['kill', 30], ['silent']],
+  ['a killed node has ended when its port has stayed closed', ['kill', 600], ['silent', 'ended']],
+  [
+    'a node that has said farewell has ended as soon as it is down',
+    ['reset', 1, { sign: 'farewell' }, 1500],
+    ['ended'],
+  ],
+  ['a node whose links were reset has not ended', ['reset', 5000, 'pass', 2000], ['silent', 'up']],
+  [
+    'a node whose port was closed for a moment has not ended',
+    ['reset', 1, { sign: 'port-closed' }, 5000, 'pass', 2000],
+    ['silent', 'up'],
+  ],
+  [
+    'a closed port does not count against a later link',
+    ['reset', 1, { sign: 'port-closed' }, 300, 'pass', 2000, 'reset', 1, { sign: 'port-stays-closed' }, 2000],
+    ['silent', 'up', 'silent'],
+  ],
   ['a paused node is only silent for 59 s', ['pause', 59_000], ['silent']],
   ['a paused node has ended after a minute', ['pause', 62_000], ['silent', 'ended']],
-  ['a silent node that is killed has ended', ['pause', 10_000, 'kill', 1500], ['silent', 'ended']],
+  ['a silent node that is killed has ended', ['pause', 10_000, 'kill', 1600], ['silent', 'ended']],
   [
     'a node that has returned can be silent again',
     ['pause', 62_000, 'resume', 3000, 'pause', 4000],
@@ -114,7 +135,8 @@ for (const [title, steps, expected] of ENDS) {
     for (const isController of [true, false]) {
       const { world, nodes } = idleCluster(['disc', 'disc', 'disc']);
       const victim = nodes.find((node) => (node === world.controller) === isController)!;
-      const { metadata } = world.partOf(nodes.find((node) => node !== victim)!)!.member;
+      const others = nodes.filter((node) => node !== victim);
+      const { metadata } = world.partOf(others[0]!)!.member;
       const states: string[] = [];
       metadata.subscribe({
         onChanges: (changes) => {
@@ -125,6 +147,14 @@ for (const [title, steps, expected] of ENDS) {
       });
       for (const step of steps) {
         if (typeof step === 'number') world.run(step);
+        else if (typeof step === 'object') {
+          for (const node of others) world.partOf(node)!.member.onEndSign(victim.nodeId, step.sign);
+        } else if (step === 'reset') {
+          for (const { name } of others) {
+            world.network.breakLink(victim.name, name, true);
+            world.network.block(victim.name, name);
+          }
+        } else if (step === 'pass') world.network.unblockAll();
         else victim[step]();
       }
       assert.deepEqual(states, expected);

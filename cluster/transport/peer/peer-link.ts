@@ -28,7 +28,7 @@ import type { PeerStream, StreamSink } from './stream.ts';
 
 /** Limit for the frames that wait on one channel. A peer that exceeds it loses its link. */
 export const LINK_QUEUE_BYTES_MAX = 64 * 1024 * 1024;
-/** Time to wait for the control connection to close after the bulk connection. If both close, the process has died. */
+/** Time to wait for the control connection to close after the bulk connection. Both close if the process has died. */
 const BOTH_CLOSED_MS = 50;
 /** The first protocol version with probes (feature `link_probes`). */
 const PROBES_VERSION = 2;
@@ -57,7 +57,7 @@ export interface LinkHost {
 export interface LinkEnd extends Refusal {
   /** Whether the link was up before. */
   readonly wasUp: boolean;
-  /** Whether the process at the other end has ended or is about to. */
+  /** See `PeerListener.onLinkDown`. */
   readonly isRefused: boolean;
   readonly isByUs: boolean;
 }

@@ -20,34 +20,32 @@ test('other nodes notice immediately that a node stops', withinMs, async (contex
   await b.links.stop();
   await a.until(() => a.events.length === 2);
   assert.deepEqual(a.events, ['up rabbit@b 1', 'down rabbit@b 1 refused']);
+  assert.deepEqual([a.farewells, b.farewells], [['rabbit@b'], []]);
   assert.deepEqual(b.events, ['up rabbit@a 1'], 'its own listeners hear nothing');
   assert.equal(a.links.linkOf(b.nodeId), 0);
 });
 
-test(
-  'a connection reset is reported as the end of the process, and the link is opened again',
-  withinMs,
-  async (context) => {
-    const a = new TestNode({ name: 'rabbit@a' });
-    const b = new TestNode({ name: 'rabbit@b' });
-    await startNodes(context, a, b);
-    const wire = await Wire.to(b.links.port);
-    context.after(() => wire.close());
-    a.links.setPeers([{ name: null, host: '127.0.0.1', port: wire.port }]);
-    await untilLinked(a, b);
-    wire.cut();
-    for (const [node, other] of [
-      [a, b],
-      [b, a],
-    ] as const) {
-      await node.until(() => node.events.length >= 3);
-      assert.deepEqual(node.events, [`up ${other.name} 1`, `down ${other.name} 1 refused`, `up ${other.name} 2`]);
-    }
-    await a.until(() => a.isLinkedTo(b));
-    a.send(b, 'again');
-    await b.until(() => b.texts.includes('again'));
-  },
-);
+test('a connection reset is a hint but no farewell, and the link is opened again', withinMs, async (context) => {
+  const a = new TestNode({ name: 'rabbit@a' });
+  const b = new TestNode({ name: 'rabbit@b' });
+  await startNodes(context, a, b);
+  const wire = await Wire.to(b.links.port);
+  context.after(() => wire.close());
+  a.links.setPeers([{ name: null, host: '127.0.0.1', port: wire.port }]);
+  await untilLinked(a, b);
+  wire.cut();
+  for (const [node, other] of [
+    [a, b],
+    [b, a],
+  ] as const) {
+    await node.until(() => node.events.length >= 3);
+    assert.deepEqual(node.events, [`up ${other.name} 1`, `down ${other.name} 1 refused`, `up ${other.name} 2`]);
+    assert.deepEqual(node.farewells, []);
+  }
+  await a.until(() => a.isLinkedTo(b));
+  a.send(b, 'again');
+  await b.until(() => b.texts.includes('again'));
+});
 
 test('both nodes end a silent link, and open it again after the silence', withinMs, async (context) => {
   const a = new TestNode({ name: 'rabbit@a', ...watchful });

@@ -24,6 +24,13 @@ export const LINK_FAULTS: readonly PlantedFault[] = [
     by: { test: 'sim/failover.test.js' },
   },
   {
+    name: 'a closed link or port is no evidence that a process has ended',
+    file: 'cluster/membership/node-states.js',
+    from: "signs.endSign === 'farewell' ||",
+    to: 'signs.refusedAtMs >= 0 ||',
+    by: { test: 'sim/liveness.test.js' },
+  },
+  {
     name: 'a queue leaves the large path only after its calls (decision 0038)',
     file: 'node/broker/calls/link-carrier.js',
     from: 'leavesAt <= large.takenCount',

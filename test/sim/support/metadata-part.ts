@@ -1,7 +1,9 @@
 /**
  * The metadata of a cluster node, as a part of a simulated process.
  */
+
 import { ClusterMember } from '../../../cluster/membership/cluster-member.ts';
+import { portClosedMsOf } from '../../../cluster/membership/patience.ts';
 import type { Change } from '../../../cluster/metadata/definitions.ts';
 import { StartRefused } from '../../../cluster/raft-driver/start-refused.ts';
 import { putVhost } from '../../cluster/builders.ts';
@@ -80,7 +82,10 @@ export class MetadataPart implements NodePart {
     endpoint.starts = this.member.metadata.starts;
     endpoint.judge = (identity, starts) => this.member.objectionTo(identity, starts);
     endpoint.onDiskRefused = (text) => void this.member.onDiskRefused(text);
-    endpoint.onPortClosed = (other) => this.member.onPortClosed(other);
+    endpoint.onPortClosed = (other) => {
+      this.member.onEndSign(other, 'port-closed');
+      endpoint.post(portClosedMsOf(NODE_TIMEOUT_MS), () => this.member.onEndSign(other, 'port-stays-closed'));
+    };
     endpoint.whySuperseded = (identity) => this.member.whySuperseded(identity);
     endpoint.onSuperseded = (text) => void this.member.onSuperseded(text);
     this.member.metadata.subscribe({ onChanges: (changes, index) => events.onChanges(this, changes, index) });

@@ -54,6 +54,8 @@ export class TestNode {
   readonly logs: string[] = [];
   /** The refusals that would abort the start of this node. */
   readonly turnedAway: string[] = [];
+  /** The names of the nodes that have announced their stop. */
+  readonly farewells: string[] = [];
   readonly received: Received[] = [];
   readonly identities = new Map<string, PeerIdentity>();
   onFrame: (received: Received) => void = (received) => this.received.push(received);
@@ -89,6 +91,7 @@ export class TestNode {
         this.turnedAway.push(text);
         return false;
       },
+      onFarewell: (nodeId) => this.noted(this.farewells, this.names.get(nodeId)!),
       log: (_level, text) => this.noted(this.logs, text),
       timings: { ...patient, ...options.timings },
     });
