@@ -39,6 +39,7 @@ import { addressText, type PeerAddress } from './peer/address.ts';
 import { Adoption } from './peer/adoption.ts';
 import { type OwnNode, PeerConnections } from './peer/connections.ts';
 import { DrainCallbacks } from './peer/drain-callbacks.ts';
+import type { Resolve } from './peer/host-lookup.ts';
 import { LinkHealth } from './peer/link-health.ts';
 import { SentCounts } from './peer/outbox.ts';
 import { OwnPauses } from './peer/own-pauses.ts';
@@ -57,6 +58,8 @@ export interface PeerLinksOptions {
   readonly tls: PeerTls | null;
   /** If true, a node with `tls` also accepts links without it, and dials without it after TLS has failed. */
   readonly allowsPlain?: boolean;
+  /** Default: the resolver of the system. */
+  readonly resolve?: Resolve;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly turn: TurnQueue;
@@ -241,10 +244,11 @@ export class PeerLinks implements PeerNetwork, LinkHost {
     this.linkByNode.get(nodeId)?.end('not-a-member', text);
   }
 
-  /** Returns the address at which that node listens. Null without a link, or if it does not listen. */
+  /** Returns where that node listens, if possible as an IP address. Null without a link, or if it does not listen. */
   addressOf(nodeId: string): PeerAddress | null {
     const link = this.linkByNode.get(nodeId);
-    return link === undefined ? null : this.connections.addressOf(link);
+    const address = link === undefined ? null : this.connections.addressOf(link);
+    return address === null ? null : { name: address.name, host: address.ip ?? address.host, port: address.port };
   }
 
   subscribe(listener: PeerListener): void {

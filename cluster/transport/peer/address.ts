@@ -39,9 +39,3 @@ export function hostOf(address: string): string {
   const host = address.slice(0, Math.max(0, address.lastIndexOf(':'))).replace(/^\[(.*)\]$/, '$1');
   return host.startsWith('::ffff:') && !isIPv6(host.slice(7)) ? host.slice(7) : host;
 }
-
-/** Returns the address in the form of grpc-js, which then looks up host names again for each attempt. */
-export function dialTarget(address: PeerAddress): string {
-  const schemes: Readonly<Record<number, string>> = { 4: 'ipv4', 6: 'ipv6' };
-  return `${schemes[isIP(address.host)] ?? 'dns'}:${addressText(address)}`;
-}

@@ -18,6 +18,7 @@ import { addressText, hostOf, type PeerAddress } from './address.ts';
 import type { PeerDial } from './dial.ts';
 import { PeerDialer } from './dialer.ts';
 import { type HandshakeContext, ListenerHandshake, type PassedHandshake, PROCESS_ID_BYTES } from './handshake.ts';
+import { resolveBySystem } from './host-lookup.ts';
 import type { LinkCodec, PeerCard } from './link-codec.ts';
 import { Pairing } from './pairing.ts';
 import { type LinkEnd, type LinkHost, PeerLink } from './peer-link.ts';
@@ -178,13 +179,15 @@ export class PeerConnections {
     return false;
   }
 
-  addressOf(link: PeerLink): PeerAddress | null {
+  /** Returns where the node of a link listens, and the IP address of that host if this link shows it. */
+  addressOf(link: PeerLink): (PeerAddress & { readonly ip: string | null }) | null {
     const { nodeId, name, port } = link.card;
     if (port === 0) return null;
-    for (const { address, nodeId: found } of this.dialers.values()) {
-      if (found === nodeId) return { ...address, name };
+    const from = hostOf(link.address);
+    for (const { address, nodeId: found, lastIp } of this.dialers.values()) {
+      if (found === nodeId) return { ...address, name, ip: link.isDialed || from === lastIp ? lastIp : null };
     }
-    return { name, host: hostOf(link.address), port };
+    return { name, host: from, port, ip: null };
   }
 
   /**
@@ -249,9 +252,12 @@ export class PeerConnections {
       if (this.dialers.has(text)) continue;
       const dialer = new PeerDialer(address, {
         ownNodeId: this.options.node.nodeId,
+        resolve: this.options.resolve ?? resolveBySystem,
+        lookupMs: this.timings.handshakeMs,
         random: this.options.random,
         isLinked: (nodeId) => this.user.isLinked(nodeId),
         dial: (who) => this.dial(who),
+        onUnresolved: (who) => this.tellAbsent(who, null),
       });
       this.dialers.set(text, dialer);
       dialer.start();
@@ -261,14 +267,11 @@ export class PeerConnections {
   private dial(dialer: PeerDialer): PeerDial {
     const { PeerDial } = this.parts!;
     const isPlain = this.options.allowsPlain === true && dialer.failures % 2 === 1;
-    return new PeerDial(dialer.address, isPlain ? null : this.tls, this.timings.handshakeMs, this.context(), {
-      isWanted: (card) => {
-        dialer.nodeId = card.nodeId;
-        return !this.user.isLinked(card.nodeId);
-      },
+    return new PeerDial(dialer, isPlain ? null : this.tls, this.timings.handshakeMs, this.context(), {
+      isWanted: (card, ip) => dialer.identify(card.nodeId, ip) && !this.user.isLinked(card.nodeId),
       onRefused: (refusal, card, isByUs) => this.onDialRefused(dialer, { ...refusal, isByUs }, card),
       onBothPassed: (control, bulk) => {
-        dialer.onCandidate(control.card.nodeId);
+        dialer.onCandidate();
         this.addCandidate({ control, bulk, isDialed: true }, dialer);
       },
     });
@@ -295,10 +298,19 @@ export class PeerConnections {
     if (isThere) {
       this.tellRefused(`to ${where}`, card === null ? where : `${card.name} (${where})`, refusal, card);
     } else {
-      this.refusals.tell('info', `to ${where}`, `no node at ${where} yet: ${plainReason(refusal.text)}; retrying`);
+      this.tellAbsent(dialer, plainReason(refusal.text));
     }
     if (refusal.reason === 'lossy') dialer.onLossy();
-    else dialer.onFailed(isThere && !isQuiet(refusal));
+    else dialer.onFailed(isThere && !isQuiet(refusal), card?.nodeId ?? null);
+  }
+
+  /** @param reason why the attempt has failed. Null if there was no address to dial. */
+  private tellAbsent({ address, lookupFault }: PeerDialer, reason: string | null): void {
+    const where = addressText(address);
+    const ofDns = `DNS does not resolve ${address.host} (${lookupFault})`;
+    const why =
+      reason === null ? ofDns : lookupFault === null ? reason : `${ofDns}, and its last address fails: ${reason}`;
+    this.refusals.tell('info', `to ${where}`, `no node at ${where} yet: ${why}; retrying`);
   }
 
   private tellRefused(place: string, who: string, refusal: Refusal & { isByUs: boolean }, card: PeerCard | null): void {

@@ -8,8 +8,9 @@
 import { connect } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { Client } from '@grpc/grpc-js';
-import { addressText, dialTarget, hostOf, type PeerAddress } from './address.ts';
+import { addressText, hostOf, type PeerAddress } from './address.ts';
 import { dialerOptions, keepaliveOptions } from './grpc-options.ts';
+import { grpcTarget } from './grpc-resolver.ts';
 import { GrpcStream } from './grpc-stream.ts';
 import {
   DialerHandshake,
@@ -32,8 +33,8 @@ const CONTROL_SOCKET_VERSION = 10;
 export interface DialListener {
   /** Called when both handshakes have succeeded. Both streams are paused. */
   onBothPassed(control: PassedHandshake, bulk: PassedHandshake): void;
-  /** Called when the handshakes have identified the other node. Returns whether a link is still needed. */
-  isWanted(card: PeerCard): boolean;
+  /** Called when the handshakes have identified the node at `ip`. Returns whether a link is still needed. */
+  isWanted(card: PeerCard, ip: string): boolean;
   onRefused(refusal: Refusal, card: PeerCard | null, isByUs: boolean): void;
 }
 
@@ -49,11 +50,16 @@ export class PeerDial implements HandshakeListener {
   private readonly streams: PeerStream[] = [];
   /** The first of the link's two handshakes that has succeeded. */
   private half: PassedHandshake | null = null;
+  /** The address that has answered the first handshake. All further connections use it. */
+  private ip = '';
   private isOver = false;
 
-  /** The listener is never called before the constructor returns, because a connection takes at least a turn. */
+  /**
+   * The listener is never called before the constructor returns, because a connection takes at least a turn.
+   * @param ips the addresses of the host, the most likely one first
+   */
   constructor(
-    address: PeerAddress,
+    { address, ips }: { readonly address: PeerAddress; readonly ips: readonly string[] },
     tls: PeerTls | null,
     withinMs: number,
     context: HandshakeContext,
@@ -64,7 +70,7 @@ export class PeerDial implements HandshakeListener {
     this.address = address;
     this.tls = tls;
     this.context = { ...context, judge: (own, other) => this.judge(context, own, other) };
-    this.firstStream = openGrpc(address, tls, CONTROL_PATH, withinMs);
+    this.firstStream = openGrpc(address, ips, tls, CONTROL_PATH, withinMs);
     this.greet(this.firstStream, this.newToken(), false);
     this.timer = setTimeout(() => this.tooLate(), withinMs);
   }
@@ -86,7 +92,7 @@ export class PeerDial implements HandshakeListener {
       if (passed.stream === this.firstStream) this.openOthers(passed);
       return;
     }
-    if (!this.listener.isWanted(passed.card)) {
+    if (!this.listener.isWanted(passed.card, this.ip)) {
       this.refuse({ reason: 'duplicate', text: `there is a link with ${passed.card.name} already` });
       return;
     }
@@ -124,9 +130,10 @@ export class PeerDial implements HandshakeListener {
   }
 
   private openOthers({ own, card, linkToken }: PassedHandshake): void {
+    this.ip = hostOf(this.firstStream.resolvedAddress);
     const version = protocolVersionOf(own, card);
     if (version < BULK_SOCKET_VERSION) {
-      this.greet(openGrpc(this.address, this.tls, BULK_PATH, this.withinMs), linkToken, true);
+      this.greet(openGrpc(this.address, [this.ip], this.tls, BULK_PATH, this.withinMs), linkToken, true);
     } else if (version < CONTROL_SOCKET_VERSION) {
       this.greet(this.openSocket(), linkToken, true);
     } else {
@@ -139,8 +146,7 @@ export class PeerDial implements HandshakeListener {
 
   private openSocket(): PeerStream {
     const { address, tls } = this;
-    // A host name can have several addresses. Use the one that has answered.
-    const target = { host: hostOf(this.firstStream.resolvedAddress), port: address.port };
+    const target = { host: this.ip, port: address.port };
     const socket = tls === null ? connect(target) : connectTls({ ...target, ...socketOptions(tls, address.host) });
     return new SocketStream(socket, addressText(address));
   }
@@ -159,9 +165,17 @@ export class PeerDial implements HandshakeListener {
   }
 }
 
-function openGrpc(address: PeerAddress, tls: PeerTls | null, path: string, handshakeMs: number): GrpcStream {
+function openGrpc(
+  address: PeerAddress,
+  ips: readonly string[],
+  tls: PeerTls | null,
+  path: string,
+  handshakeMs: number,
+): GrpcStream {
   keepGrpcQuiet();
-  const client = new Client(dialTarget(address), dialerCredentials(tls), {
+  const { uri, options } = grpcTarget(address, ips);
+  const client = new Client(uri, dialerCredentials(tls), {
+    ...options,
     ...dialerOptions,
     ...keepaliveOptions(handshakeMs),
   });

@@ -6,6 +6,7 @@
 import { randomBytes } from 'node:crypto';
 import type { PeerIdentity } from '../../../../cluster/peer-network.ts';
 import type { PeerAddress } from '../../../../cluster/transport/peer/address.ts';
+import type { Resolve } from '../../../../cluster/transport/peer/host-lookup.ts';
 import type { PeerTls } from '../../../../cluster/transport/peer/tls.ts';
 import { PeerLinks, type PeerTimings } from '../../../../cluster/transport/peer-links.ts';
 import { systemRepeater } from '../../../../node/base/repeaters.ts';
@@ -28,6 +29,7 @@ export interface TestNodeOptions {
   readonly allowsPlain?: boolean;
   readonly isListening?: boolean;
   readonly judge?: (identity: PeerIdentity) => string | null;
+  readonly resolve?: Resolve;
   readonly timings?: Partial<PeerTimings>;
 }
 
@@ -78,6 +80,7 @@ export class TestNode {
       listen: options.isListening === false ? null : { host: '127.0.0.1', port: 0 },
       tls: options.tls ?? null,
       allowsPlain: options.allowsPlain ?? false,
+      ...(options.resolve && { resolve: options.resolve }),
       clock: new SystemClock(),
       timers: systemRepeater,
       turn: new TurnQueue(setImmediate),

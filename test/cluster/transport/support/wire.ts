@@ -29,9 +29,9 @@ export class Wire {
     this.port = port;
   }
 
-  static async to(targetPort: number): Promise<Wire> {
+  static async to(targetPort: number, at = { host: '127.0.0.1', port: 0 }): Promise<Wire> {
     const server = createServer((near) => wire.join(near, connect(targetPort, '127.0.0.1')));
-    server.listen(0, '127.0.0.1');
+    server.listen(at);
     await once(server, 'listening');
     const address = server.address();
     if (address === null || typeof address === 'string') throw new Error('a TCP listener has no port');
