@@ -130,7 +130,8 @@ export class NodeStates {
   private hasEnded(nodeId: string, incarnation: number, signs: NodeSigns, nowMs: number): boolean {
     if (signs.incarnation > incarnation || this.life.isSilent(nodeId, nowMs, SILENCE_MS_MAX)) return true;
     if (signs.incarnation < incarnation) return false; // the signs are those of an earlier process
-    return signs.endSign === 'farewell' || (signs.endSign === 'port-stays-closed' && !this.mayBeHeard(nodeId));
+    if (signs.endSign !== 'port-stays-closed') return signs.endSign === 'farewell';
+    return !this.mayBeHeard(nodeId) || this.isRefused(nodeId, signs, nowMs); // else only this node may be shut out
   }
 
   /** Returns whether the other end closed the link, and no member has heard from the node since. */

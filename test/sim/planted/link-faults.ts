@@ -26,8 +26,8 @@ export const LINK_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a closed link or port is no evidence that a process has ended',
     file: 'cluster/membership/node-states.js',
-    from: "signs.endSign === 'farewell' ||",
-    to: 'signs.refusedAtMs >= 0 ||',
+    from: "return signs.endSign === 'farewell'",
+    to: 'return signs.refusedAtMs >= 0',
     by: { test: 'sim/liveness.test.js' },
   },
   {
