@@ -272,8 +272,8 @@ export const longTests = [
 export const detailTests = [
   'access/every-listener',
   'access/limits',
-  'admin/backup/access',
   'admin/backup/backup',
+  'admin/backup/situations',
   'admin/definitions-files',
   'admin/drops',
   'admin/explain/explain-links',

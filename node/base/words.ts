@@ -35,6 +35,11 @@ export function queueNames(queues: readonly { readonly name: string; readonly vh
   return `${queues.length === 1 ? 'queue' : 'queues'} ${shown.join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
 }
 
+/** Returns the first lines of a list, and a line with the number of the others. */
+export function shortened(lines: readonly string[], shownMax: number): readonly string[] {
+  return lines.length > shownMax ? [...lines.slice(0, shownMax), `and ${lines.length - shownMax} more`] : lines;
+}
+
 /** Returns how much `part` is of `whole`, for limits: `9000 of 10000`. */
 export function share(part: number, whole: number): string {
   return `${part} of ${whole}`;

@@ -1,10 +1,9 @@
 /**
- * Goal: no safety rule refuses or shortens a restore or a migration that an operator needs.
+ * Goal: no safety rule refuses or shortens a migration that an operator needs. Restores have test/admin/backup/situations.
  * Method: the commands of the last release's manual run in the situations in which operators use them. Each must succeed,
  * and the application must then find its user, its policy and its messages. A second node stands for the old broker.
  */
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { connect } from 'amqplib';
@@ -18,7 +17,6 @@ import { commandsLike } from './manual.ts';
 
 const ALL = { configure: '.*', write: '.*', read: '.*' };
 const POLICY = { 'ha-mode': 'all', 'message-ttl': 3_600_000, 'dead-letter-exchange': 'amq.fanout' };
-const LINK = { 'src-uri': 'amqp:///shop', 'src-queue': 'in', 'dest-uri': 'amqp:///shop', 'dest-queue': 'out' };
 const VHOSTS = ['%2F', 'shop'];
 const MESSAGE_COUNT = 5;
 
@@ -28,7 +26,7 @@ const migrate = (step: string): string => first(new RegExp(`^warrenctl migrate $
 
 async function start(t: TestContext, config: object = {}) {
   const dataDir = temporaryFolder('situation');
-  const started = await startApiNode(t, { dataDir, admin: true, plugins: ['rabbitmq_shovel'], config: { ...config } });
+  const started = await startApiNode(t, { dataDir, admin: true, config: { ...config } });
   const node = { ports: started.node.ports, cookieFile: join(dataDir, '.erlang.cookie') };
   return {
     ...started,
@@ -81,57 +79,6 @@ async function assertServes(broker: Broker, messageCount = MESSAGE_COUNT): Promi
       vhost,
     );
   }
-}
-
-/** Starts a new broker that loads a part of the definitions. */
-async function startLoading(t: TestContext, source: Broker, isWanted: (kind: string, user: unknown) => boolean) {
-  const lists = Object.entries(await source.api.ok('GET', '/api/definitions')).flatMap(([kind, rows]) =>
-    Array.isArray(rows) ? [[kind, rows.filter((row) => isWanted(kind, row.user ?? row.name))]] : [],
-  );
-  const file = join(temporaryFolder('situation'), 'definitions.json');
-  writeFileSync(file, JSON.stringify(Object.fromEntries(lists)));
-  return start(t, { load_definitions: file });
-}
-
-async function purge(broker: Broker, vhosts: readonly string[]): Promise<Broker> {
-  for (const vhost of vhosts) await broker.api.ok('DELETE', `/api/queues/${vhost}/jobs/contents`);
-  return broker;
-}
-
-/** Each returns the broker into which the backup of `source` is restored. */
-const RESTORES: Readonly<Record<string, (t: TestContext, source: Broker) => Promise<Broker>>> = {
-  'on a new broker': (t) => start(t),
-  'after a wrong purge': (_, source) => purge(source, VHOSTS),
-  'after a vhost was deleted by mistake': async (_, source) => {
-    await source.api.ok('DELETE', '/api/vhosts/shop');
-    return purge(source, ['%2F']);
-  },
-  'after a queue and its policy were deleted by mistake': async (_, source) => {
-    for (const kind of ['queues', 'policies']) await source.api.ok('DELETE', `/api/${kind}/shop/jobs`);
-    return purge(source, ['%2F']);
-  },
-  'on a new broker where a monitor has declared a queue': async (t) => {
-    const target = await start(t);
-    await target.api.ok('PUT', '/api/queues/%2F/monitor', { durable: true });
-    return target;
-  },
-  'on a new broker that loads users and queues at its start': (t, source) =>
-    startLoading(t, source, (kind) => ['vhosts', 'users', 'permissions', 'queues'].includes(kind)),
-  'on a new broker that loads only its administrator': (t, source) =>
-    startLoading(t, source, (kind, user) => kind === 'vhosts' || user === 'guest'),
-};
-
-for (const [situation, prepare] of Object.entries(RESTORES)) {
-  test(`restore ${situation}`, async (t) => {
-    const folder = temporaryFolder('situation');
-    const source = await startInUse(t);
-    await source.api.ok('PUT', '/api/parameters/shovel/shop/link', { value: LINK });
-    await source.run(folder, [first(/^warrenctl backup \S+$/)]);
-    const target = await prepare(t, source);
-    await target.run(folder, [first(/^warrenctl restore \S+$/)]);
-    await assertServes(target);
-    await target.api.ok('GET', '/api/parameters/shovel/shop/link');
-  });
 }
 
 async function migrating(t: TestContext, config: object = {}) {

@@ -4,7 +4,8 @@
  *
  * - a rule that the cluster has had before (restore-history.ts), because it may have been withdrawn since the backup;
  * - another value for a rule of a cluster that has queues;
- * - a policy that could remove newer messages.
+ * - a policy that could remove newer messages, or that would change a queue which the backup lacks (restore-policies.ts);
+ * - a link on another cluster that has queues.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -16,26 +17,32 @@ import {
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { isObject } from '../../../proto/base/json.ts';
-import { names, queueNames } from '../../base/words.ts';
-import type { NodeParts } from '../node-parts.ts';
+import { names, queueNames, shortened } from '../../base/words.ts';
 import { OPERATOR_POLICY, VHOST_LIMITS } from '../parameters/stored-parameters.ts';
 import { permissionJson, policyValue, topicPermissionJson } from '../records.ts';
 import { namedUserLimits, namedVhostLimits } from '../vhosts/limits.ts';
 import type { Header, Row, SavedQueue } from './header.ts';
 import { GLOBAL, type RestoreHistory } from './restore-history.ts';
-import { dropsAlike, dropsMessages, forNodes, policyOf, queuesWith } from './saved-policies.ts';
+import { type PolicyTable, RestoredPolicies } from './restore-policies.ts';
+import { dropsAlike, dropsMessages, federationOf, forNodes, policyOf, queuesWith } from './saved-policies.ts';
 
 /** Number of differences that are listed, and the length of a value in them. All notes travel in one reply. */
 const DIFFERENCES_MAX = 1000;
 const VALUE_CHARS_MAX = 300;
 /** The names of the global parameters with which plugins admit clients to a vhost. */
 const LOGIN_PARAMETER = /vhost/;
+/** The components of the parameters that connect to other brokers. */
+const LINK = /^(shovel$|federation-)/;
+const UPSTREAM = 'federation-upstream';
+const MAY_REMOVE = 'could remove newer messages';
 
 type Grant = { readonly user?: unknown; readonly vhost?: unknown };
 
 export interface AccessRequest {
   /** The selected part of the backup, with only the queues that are restored. */
   readonly header: Header;
+  /** All queues of the file. */
+  readonly savedQueues: readonly SavedQueue[];
   readonly history: RestoreHistory;
   /** True if the operator asks for all rules of the backup. */
   readonly withAccess: boolean;
@@ -47,25 +54,29 @@ export class RestoredAccess {
   /** One line for each vhost that is left without permissions, and for each policy that its saved queues lack. */
   readonly problems: string[] = [];
   readonly vhostsWithoutPermissions = new Set<string>();
-  private readonly parts: NodeParts;
   private readonly view: MetadataView;
   private readonly request: AccessRequest;
   /** The vhosts that have queues before the restore. */
   private readonly usedVhosts: ReadonlySet<string>;
-  /** The queues that the backup lacks. The others have no newer messages, or the restore would have been refused. */
+  /** The queues that the backup lacks. */
   private readonly otherQueues: readonly QueueDefinition[];
+  /** The saved queues that are not selected. The selected ones have no newer messages, or the restore would have been refused. */
+  private readonly skippedQueues: readonly QueueDefinition[];
+  private readonly restoredPolicies = new Map<string, RestoredPolicies>();
   private readonly vhostsWithOwnLimits = new Set<unknown>();
   private readonly differences: string[] = [];
   private readonly otherNotes: string[] = [];
 
-  constructor(parts: NodeParts, request: AccessRequest) {
-    this.parts = parts;
-    this.view = parts.metadata.view;
+  constructor(view: MetadataView, request: AccessRequest) {
+    this.view = view;
     this.request = request;
-    const queues = [...this.view.rows('queues')].filter((queue) => !isInternalQueue(queue));
-    const saved = new Set(request.header.queues.map(({ vhost, name }) => rowKey(vhost, name)));
+    const queues = [...view.rows('queues')].filter((queue) => !isInternalQueue(queue));
+    const keyOf = ({ vhost, name }: SavedQueue) => rowKey(vhost, name);
+    const [saved, selected] = [new Set(request.savedQueues.map(keyOf)), new Set(request.header.queues.map(keyOf))];
+    const unselected = queues.filter((queue) => !selected.has(keyOf(queue)));
     this.usedVhosts = new Set(queues.map(({ vhost }) => vhost));
-    this.otherQueues = queues.filter(({ vhost, name }) => !saved.has(rowKey(vhost, name)));
+    this.otherQueues = unselected.filter((queue) => !saved.has(keyOf(queue)));
+    this.skippedQueues = unselected.filter((queue) => saved.has(keyOf(queue)));
   }
 
   /** Returns the definitions that may be imported. Call it once. */
@@ -77,7 +88,7 @@ export class RestoredAccess {
       ...definitions,
       users,
       ...this.permissions(users),
-      vhosts: vhosts.map((row) => this.vhost(row)),
+      vhosts: vhosts.map((row) => this.withQueueType(this.vhost(row))),
       policies: await this.policies(),
       parameters: await this.limits(),
       global_parameters: globals.filter((row) => this.takesGlobal(row)),
@@ -88,27 +99,35 @@ export class RestoredAccess {
   parameters(): readonly ParameterDefinition[] {
     const { header, history, withAccess } = this.request;
     const authorOf = ({ user, backend }: ParameterDefinition) => ({ author: user ?? null, backend });
-    return header.parameters.filter((saved) => {
+    const started: string[] = [];
+    const taken = header.parameters.filter((saved) => {
       const { component, vhost, name, user } = saved;
       const present = this.view.get('parameters', rowKey(component, vhost, name));
       // The login of the author may have been revoked, and a deleted vhost has no paused link that would show this.
       const mayBeRevoked = Boolean(user) && !history.isNew(GLOBAL) && !this.view.get('users', `${user}`)?.passwordHash;
-      if (withAccess || (this.maySet(vhost, present) && !mayBeRevoked)) return true;
       const what = `${component} '${name}' in vhost '${vhost}'`;
+      const isLink = LINK.test(component);
+      if (withAccess || (this.maySet(vhost, present) && !mayBeRevoked && (!isLink || history.mayStartLinks(vhost)))) {
+        if (isLink && !isDeepStrictEqual(saved.value, present?.value)) started.push(what);
+        return true;
+      }
       if (present !== null && !isDeepStrictEqual(saved.value, present.value))
         this.differences.push(`${what}: another value in the backup`); // it may have a password
       else this.leaveOut(what, authorOf(saved), present && authorOf(present));
       return false;
     });
+    if (started.length > 0)
+      this.otherNotes.push(
+        ['these links start with their saved addresses:', ...shortened(started, DIFFERENCES_MAX)].join('\n  '),
+      );
+    return taken;
   }
 
   notes(): readonly string[] {
     const { differences, otherNotes } = this;
     if (differences.length === 0) return otherNotes;
-    const lines = differences.slice(0, DIFFERENCES_MAX);
-    if (differences.length > lines.length) lines.push(`and ${differences.length - lines.length} more`);
     const title = 'the cluster is in use, so these were not restored. To restore them, repeat with --with-access:';
-    return [...otherNotes, [title, ...lines].join('\n  ')];
+    return [...otherNotes, [title, ...shortened(differences, DIFFERENCES_MAX)].join('\n  ')];
   }
 
   /** @param present the value of the rule in this cluster, or null */
@@ -124,9 +143,10 @@ export class RestoredAccess {
     return false;
   }
 
-  private leaveOut(what: string, saved: unknown, present: unknown): void {
-    if (!isDeepStrictEqual(saved, present))
-      this.differences.push(`${what}: ${textOf(saved)} in the backup, ${textOf(present)} here`);
+  private leaveOut(what: string, saved: unknown, present: unknown, effect: string | null = null): void {
+    if (isDeepStrictEqual(saved, present)) return;
+    const reason = effect === null ? '' : `. It ${effect}`;
+    this.differences.push(`${what}: ${textOf(saved)} in the backup, ${textOf(present)} here${reason}`);
   }
 
   /** Existing users never change, so that the operator of this cluster is not locked out. */
@@ -229,6 +249,18 @@ export class RestoredAccess {
     return { ...chosen, metadata: { ...metadata, protected_from_deletion: true } };
   }
 
+  /** A queue that was declared since the backup with the default type could not be declared again with the saved default. */
+  private withQueueType(row: Row): Row {
+    const { history, withAccess } = this.request;
+    const present = this.view.get('vhosts', `${row['name']}`);
+    if (present === null || withAccess || history.isNew(present.name)) return row;
+    const { name, defaultQueueType: type } = present;
+    const saved = row['default_queue_type'] ?? null;
+    if (saved === type || !this.otherQueues.some(({ vhost, isDurable }) => vhost === name && isDurable)) return row;
+    this.leaveOut(`default queue type of vhost '${name}'`, saved, type);
+    return { ...row, default_queue_type: type ?? 'undefined' };
+  }
+
   /** Decides on vhost limits and operator policies. Call it after `vhost`. */
   private async limits(): Promise<readonly Row[]> {
     const taken: Row[] = [];
@@ -245,26 +277,30 @@ export class RestoredAccess {
   private async takesOperatorPolicy({ vhost, name, value }: Row): Promise<boolean> {
     const saved = policyOf({ ...(isObject(value) && value), vhost, name });
     const present = this.view.get('operatorPolicies', rowKey(saved.vhost, saved.name));
-    if (this.maySet(saved.vhost, present) && !(await this.endangersMessages(saved, 'operatorPolicy'))) return true;
-    this.leaveOut(`operator policy '${name}' in vhost '${vhost}'`, value, present && policyValue(present));
+    const maySet = this.maySet(saved.vhost, present);
+    const effect = maySet ? await this.tryPolicy('operatorPolicies', saved) : null;
+    if (maySet && effect === null) return true;
+    this.leaveOut(`operator policy '${name}' in vhost '${vhost}'`, value, present && policyValue(present), effect);
     return false;
   }
 
   private async policies(): Promise<readonly Row[]> {
-    const { definitions, queues } = this.request.header;
+    const { policies = [] } = this.request.header.definitions;
     const nodes = new Set<unknown>(Array.from(this.view.rows('nodes'), ({ name }) => name));
-    const all = (definitions['policies'] ?? []).map(policyOf);
     const taken: Row[] = [];
-    for (const given of definitions['policies'] ?? []) {
+    const effects = new Map<PolicyDefinition, string>();
+    // A policy of a high priority can keep one of a lower priority from a queue, so it is tried first.
+    for (const given of policies.toSorted((a, b) => policyOf(b).priority - policyOf(a).priority)) {
       const row = forNodes(given, nodes);
       const saved = policyOf(row);
-      const what = `policy '${saved.name}' in vhost '${saved.vhost}'`;
+      const what = policyName(saved);
       const present = this.view.get('policies', rowKey(saved.vhost, saved.name));
       const [savedValue, presentValue] = [policyValue(saved), present && policyValue(present)];
       if (isDeepStrictEqual(savedValue, presentValue)) continue;
-      if (await this.keepsPolicy(saved, present)) {
-        this.leaveOut(what, savedValue, presentValue);
-        this.reportLacking(what, queuesWith(saved, all, queues));
+      const effect = this.riskOf(saved, present) ?? (await this.tryPolicy('policies', saved));
+      if (effect !== null) {
+        this.leaveOut(what, savedValue, presentValue, effect);
+        effects.set(saved, effect);
         continue;
       }
       taken.push(row);
@@ -272,28 +308,52 @@ export class RestoredAccess {
       if (row !== given)
         this.otherNotes.push(`${what} names other nodes, and asks for any ${saved.definition['ha-params']} instead`);
     }
+    const all = policies.map(policyOf);
+    for (const [saved, effect] of effects) this.reportLacking(saved, effect, all);
     return taken;
   }
 
-  /** A limit that the operator has changed since the backup also protects the messages that have not arrived yet. */
-  private async keepsPolicy(saved: PolicyDefinition, present: PolicyDefinition | null): Promise<boolean> {
+  /** Returns what a policy could do, whichever queues exist, or null. */
+  private riskOf(saved: PolicyDefinition, present: PolicyDefinition | null): string | null {
     const { history, withAccess } = this.request;
-    if (!withAccess && present !== null && !history.isNew(saved.vhost) && !dropsAlike(saved, present)) return true;
-    return this.endangersMessages(saved, 'policy');
+    if (withAccess) return null;
+    // A limit that the operator has changed since the backup also protects the messages that have not arrived yet.
+    if (present !== null && !history.isNew(saved.vhost) && !dropsAlike(saved, present)) return MAY_REMOVE;
+    if (history.mayStartLinks(saved.vhost) || Object.keys(federationOf(saved.definition)).length === 0) return null;
+    const isUpstream = ({ component, vhost }: ParameterDefinition) => component === UPSTREAM && vhost === saved.vhost;
+    return [...this.view.rows('parameters')].some(isUpstream) ? 'would start federation links' : null;
   }
 
-  private reportLacking(policy: string, queues: readonly SavedQueue[]): void {
-    if (queues.length === 0) return;
-    this.problems.push(`left out: ${policy}, which could remove newer messages. It applied to ${queueNames(queues)}`);
-  }
-
-  private async endangersMessages(saved: PolicyDefinition, kind: 'policy' | 'operatorPolicy'): Promise<boolean> {
-    if (this.request.withAccess || !dropsMessages(saved)) return false;
-    for (const queue of queuesWith(saved, [saved], this.otherQueues)) {
-      if (dropsAlike(saved, this.parts.policies.namesOfQueue(queue)[kind])) continue;
-      if (await this.request.mayHaveMessages(queue)) return true;
+  /** Returns what a policy would do to a queue that is not restored. After null, it counts as restored. */
+  private async tryPolicy(table: PolicyTable, saved: PolicyDefinition): Promise<string | null> {
+    if (this.request.withAccess) return null;
+    const policies = this.policiesOf(table, saved.vhost);
+    for (const queue of dropsMessages(saved) ? queuesWith(saved, [saved], this.skippedQueues) : []) {
+      if (!dropsAlike(saved, policies.of(queue)) && (await this.request.mayHaveMessages(queue))) return MAY_REMOVE;
     }
-    return false;
+    const changed = await policies.put(saved);
+    return changed && `would change ${changed}`;
+  }
+
+  private policiesOf(table: PolicyTable, vhost: string): RestoredPolicies {
+    let policies = this.restoredPolicies.get(rowKey(table, vhost));
+    if (policies === undefined) {
+      const queues = this.otherQueues.filter((queue) => queue.vhost === vhost);
+      policies = new RestoredPolicies(this.view, table, vhost, queues, this.request.history.isNew(vhost));
+      this.restoredPolicies.set(rowKey(table, vhost), policies);
+    }
+    return policies;
+  }
+
+  /** The policy of this cluster can stand for the saved one if it removes the same messages. */
+  private reportLacking(saved: PolicyDefinition, effect: string, all: readonly PolicyDefinition[]): void {
+    const policies = this.policiesOf('policies', saved.vhost);
+    const queues = queuesWith(saved, all, this.request.header.queues).filter((queue) => {
+      const present = policies.of(queue);
+      return present?.name !== saved.name || !dropsAlike(saved, present);
+    });
+    if (queues.length > 0)
+      this.problems.push(`left out: ${policyName(saved)}, which ${effect}. It applied to ${queueNames(queues)}`);
   }
 
   private takesGlobal({ name, value }: Row): boolean {
@@ -301,6 +361,10 @@ export class RestoredAccess {
     const present = this.view.get('parameters', rowKey('', '', `${name}`));
     return this.takes(GLOBAL, `global parameter '${name}'`, value, present?.value ?? null);
   }
+}
+
+function policyName({ name, vhost }: PolicyDefinition): string {
+  return `policy '${name}' in vhost '${vhost}'`;
 }
 
 function textOf(value: unknown): string {

@@ -6,7 +6,7 @@ import { restoredSessions } from '../../../cluster/metadata/subscription-queue.t
 import { argumentMembers } from '../../../proto/amqp091/definitions-json.ts';
 import { isObject } from '../../../proto/base/json.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
-import { queueNames } from '../../base/words.ts';
+import { queueNames, shortened } from '../../base/words.ts';
 import { Refusal } from '../../broker/base/refusal.ts';
 import type { DefinitionOperations } from '../definitions/definition-operations.ts';
 import { reasonOf, refusalLines } from '../definitions/plan.ts';
@@ -128,11 +128,10 @@ export class RestoredDefinitions {
       .filter((row) => isObject(row['arguments']) && Object.values(row['arguments']).some(mayHaveLostType))
       .map(({ source, destination, vhost }) => `from '${source}' to '${destination}' in vhost '${vhost}'`);
     if (lines.length === 0) return;
-    const more = lines.length > DOUBTS_MAX ? [`and ${lines.length - DOUBTS_MAX} more`] : [];
     const title =
       'this older backup lacks the types of binding arguments. ' +
       'Bind these again if they had long integers, decimals, bytes or nested numbers:';
-    this.notes.push([title, ...lines.slice(0, DOUBTS_MAX), ...more].join('\n  '));
+    this.notes.push([title, ...shortened(lines, DOUBTS_MAX)].join('\n  '));
   }
 }
 

@@ -2,10 +2,12 @@
  * Finds out where a cluster has had the access rules of a backup before. Only there can a missing rule have been withdrawn.
  *
  * A scope is a vhost, or `GLOBAL` for users and global parameters. A restore records each of its scopes in a parameter
- * without a vhost, which no list or export shows. A scope that is only `begun` still lacks rules, such as its links.
+ * without a vhost, which no list or export shows. A scope that is only begun still lacks rules, such as its links.
+ * The record also says whether it gets links, because a repetition finds the queues of the interrupted restore.
  */
 import type { Command } from '../../../cluster/metadata/commands.ts';
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
+import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import { propose } from '../metadata-proposer.ts';
 import type { NodeParts } from '../node-parts.ts';
 import { clusterIdOf, type Header } from './header.ts';
@@ -15,7 +17,7 @@ const COMPONENT = 'restore';
 /** Number of scopes that are recorded in one batch. */
 const BATCH_MAX = 256;
 
-type State = 'begun' | 'ended';
+type State = 'begun' | 'begun-without-links' | 'ended';
 
 export class RestoreHistory {
   private readonly metadata: NodeParts['metadata'];
@@ -23,6 +25,7 @@ export class RestoreHistory {
   private readonly origin: string;
   private readonly scopes: readonly string[];
   private readonly newScopes: ReadonlySet<string>;
+  private readonly linkedScopes: ReadonlySet<string>;
 
   /**
    * @param header the selected part of the backup
@@ -33,13 +36,25 @@ export class RestoreHistory {
     this.metadata = parts.metadata;
     this.origin = whole.clusterId ?? '';
     this.scopes = [...(users.length > 0 ? [GLOBAL] : []), ...vhosts.map(({ name }) => `${name}`)];
-    const isRelated = this.origin === clusterIdOf(view) || sharesUsers(parts, whole);
+    const isOrigin = this.origin === clusterIdOf(view);
+    const isRelated = isOrigin || sharesUsers(parts, whole);
+    const isMissing = (scope: string): boolean => scope !== GLOBAL && view.get('vhosts', scope) === null;
     const isNew = (scope: string): boolean => {
-      if (scope !== GLOBAL && view.get('vhosts', scope) === null) return true;
       const state = this.stateOf(scope);
-      return state === null ? !isRelated : state === 'begun';
+      return isMissing(scope) || (state === null ? !isRelated : state !== 'ended');
     };
     this.newScopes = new Set([GLOBAL, ...this.scopes].filter(isNew));
+    const isSuccessor = isOrigin || [...view.rows('queues')].every(isInternalQueue);
+    const isResumed = (scope: string): boolean => !isMissing(scope) && this.stateOf(scope) === 'begun';
+    this.linkedScopes = new Set(this.scopes.filter((scope) => isSuccessor || isResumed(scope)));
+  }
+
+  /**
+   * Returns false for another cluster that had queues before the restore. It may run beside the one that made the backup,
+   * whose messages its links would take.
+   */
+  mayStartLinks(vhost: string): boolean {
+    return this.linkedScopes.has(vhost);
   }
 
   /** Returns true if the scope has not had the rules of the backup. The answer stays the same during a restore. */
@@ -48,18 +63,16 @@ export class RestoreHistory {
   }
 
   /** Call it before the import. @throws AdminRefusal */
-  begin(): Promise<void> {
-    return this.record(
-      this.scopes.filter((scope) => this.isNew(scope)),
-      'begun',
-    );
+  async begin(): Promise<void> {
+    const scopes = this.scopes.filter((scope) => this.isNew(scope));
+    await this.record(scopes, (scope) => (this.mayStartLinks(scope) ? 'begun' : 'begun-without-links'));
   }
 
   /** @param unfinished the vhosts that a repetition must still treat as it would have before. @throws AdminRefusal */
   end(unfinished: ReadonlySet<string>): Promise<void> {
     return this.record(
       this.scopes.filter((scope) => !unfinished.has(scope)),
-      'ended',
+      () => 'ended',
     );
   }
 
@@ -71,11 +84,11 @@ export class RestoreHistory {
     return `${this.origin}:${scope}`;
   }
 
-  private async record(scopes: readonly string[], value: State): Promise<void> {
+  private async record(scopes: readonly string[], next: (scope: string) => State): Promise<void> {
     const commands = scopes
-      .filter((scope) => this.stateOf(scope) !== value)
+      .filter((scope) => this.stateOf(scope) !== next(scope))
       .map((scope): Command => {
-        const parameter = { component: COMPONENT, vhost: '', name: this.nameOf(scope), value, user: '' };
+        const parameter = { component: COMPONENT, vhost: '', name: this.nameOf(scope), value: next(scope), user: '' };
         return { type: 'put-parameter', parameter };
       });
     while (commands.length > 0)

@@ -15,7 +15,7 @@ import { AddressCache } from '../../../proto/entry/address-cache.ts';
 import { labelOf, setBindingOrder } from '../../../proto/entry/envelope.ts';
 import { KEYED_ID_MIN, type Message } from '../../../proto/entry/message.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
-import { count, queueNames } from '../../base/words.ts';
+import { count, queueNames, shortened } from '../../base/words.ts';
 import { Refusal } from '../../broker/base/refusal.ts';
 import { LengthLimits } from '../../broker/queue/contents/length-limits.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
@@ -103,7 +103,10 @@ export class Restore {
         ...this.access.notes(),
       ];
       this.definitions.checkComplete(notes);
-      return { notes, lines: [...shortened(this.definitions.changes), ...shortened(this.queueLines())] };
+      return {
+        notes,
+        lines: [this.definitions.changes, this.queueLines()].flatMap((lines) => shortened(lines, LINES_MAX)),
+      };
     } catch (error) {
       if (error instanceof BadBackup) throw new AdminRefusal('invalid', `the backup ${error.message}`);
       throw error instanceof Refusal || error instanceof MetadataUnavailable ? unavailable(error.message) : error;
@@ -168,7 +171,13 @@ export class Restore {
     const history = new RestoreHistory(parts, header, whole);
     const mayHaveMessages = (queue: QueueDefinition) => this.mayHaveMessages(queue);
     this.history = history;
-    this.access = new RestoredAccess(parts, { header, history, withAccess, mayHaveMessages });
+    this.access = new RestoredAccess(parts.metadata.view, {
+      header,
+      savedQueues: whole.queues,
+      history,
+      withAccess,
+      mayHaveMessages,
+    });
     const lists = await this.access.definitions();
     for (const problem of this.access.problems) this.definitions.problems.add(problem);
     if (!isDryRun) await history.begin();
@@ -341,8 +350,4 @@ export class Restore {
       return `${isDryRun ? 'load' : 'loaded'} ${what} into ${queueNames([saved])}`;
     });
   }
-}
-
-function shortened(lines: readonly string[]): readonly string[] {
-  return lines.length > LINES_MAX ? [...lines.slice(0, LINES_MAX), `and ${lines.length - LINES_MAX} more`] : lines;
 }

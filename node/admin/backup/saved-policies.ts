@@ -1,4 +1,4 @@
-/** Reads the policies of a backup: the queues to which they apply, and the keys with which they remove messages. Pure. */
+/** Reads the policies of a backup: the queues to which they apply, and what their keys do. Pure. */
 import type { PolicyDefinition } from '../../../cluster/metadata/definitions.ts';
 import { PolicyMatcher } from '../../../cluster/metadata/policy-match.ts';
 import { isObject } from '../../../proto/base/json.ts';
@@ -8,6 +8,10 @@ import type { Row, SavedQueue } from './header.ts';
 const DROPPING_KEY = /^(max-length(-bytes)?|max-age|message-ttl|expires|delivery-limit)$/;
 /** The keys that save messages from them. */
 const SAVING_KEY = /^(overflow|dead-letter-.*)$/;
+/** The keys that only say where and how a queue keeps its messages. */
+const COPYING_KEY = /^(ha-.*|queue-(mode|version|(master|leader)-locator)|(target-group|initial-cluster)-size)$/;
+
+export type Keys = PolicyDefinition['definition'];
 
 /** @param row a policy of definitions.json. The import checks its values */
 export function policyOf({ vhost, name, pattern, 'apply-to': applyTo, definition, priority }: Row): PolicyDefinition {
@@ -40,6 +44,15 @@ export function queuesWith<Queue extends SavedQueue>(
 
 export function dropsMessages({ definition }: PolicyDefinition): boolean {
   return Object.keys(definition).some((key) => DROPPING_KEY.test(key));
+}
+
+export function keepsOnlyCopies(keys: Keys): boolean {
+  return Object.keys(keys).every((key) => COPYING_KEY.test(key));
+}
+
+/** Returns the keys that select upstreams. */
+export function federationOf(keys: Keys): Keys {
+  return Object.fromEntries(Object.entries(keys).filter(([key]) => key.startsWith('federation-')));
 }
 
 /** Returns true if both policies remove the same messages, and in the same way. */
