@@ -16,10 +16,12 @@ import type { Cursors } from '../../broker/queue/contents/backup-watches.ts';
 import { SLICE_BYTES_MAX } from '../../broker/queue/inspection/browser.ts';
 import type { Queue } from '../../broker/queue/queue.ts';
 import { isStream, type Stream } from '../../broker/stream/stream.ts';
+import type { ClusterSurvey } from '../objects/cluster-survey.ts';
 import { Cut } from './cut.ts';
 import { headerOf, isSaved, type SavedTracking, savedQueue } from './header.ts';
 import type { Answers } from './leader-answers.ts';
 import { type Leaders, unavailable } from './leaders.ts';
+import { leftOutNotes } from './left-out.ts';
 
 const ROUNDS_MAX = 3;
 /** Maximum number of times that a cut adds the queues that were declared while it began. */
@@ -58,8 +60,8 @@ export class Backup {
     this.vhost = vhost;
   }
 
-  /** @throws AdminRefusal; incomplete after the last byte of a usable file */
-  async *bytes(): AsyncGenerator<Buffer> {
+  /** Yields the bytes, and notes as texts. @throws AdminRefusal; incomplete after the last byte of a usable file */
+  async *parts(survey: ClusterSurvey): AsyncGenerator<Buffer | string> {
     const writer = new FrameWriter();
     const copied = this.leaders.whyCopied((vhost) => (this.vhost ?? vhost) === vhost);
     let uncertain: QueueDefinition[] = [];
@@ -70,6 +72,8 @@ export class Backup {
       );
     }
     uncertain = [...uncertain, ...[...this.strays.values()].filter((queue) => queue !== null)];
+    const { view } = this.leaders.parts.metadata;
+    yield* await leftOutNotes([...(this.vhost === null ? view.rows('queues') : view.queuesOf(this.vhost))], survey);
     const trailer = writer.trailer(uncertain.length === 0 && copied === null ? Coverage.complete : Coverage.uncertain);
     yield* [writer.head(trailer), trailer.payload];
     if (copied !== null) throw new AdminRefusal('incomplete', `the backup lacks the old broker's messages: ${copied}`);

@@ -41,8 +41,8 @@ export interface RestoreOptions extends Selected {
   readonly isDryRun: boolean;
 }
 
-/** `notes` are warnings. `lines` list the restored items, or in a dry run the planned ones. */
-export type RestoreResult = Readonly<Record<'notes' | 'lines', readonly string[]>>;
+/** `notes` are warnings. `lines` list the restored items, or in a dry run the planned ones. `summary` counts messages. */
+export type RestoreResult = Readonly<Record<'notes' | 'lines', readonly string[]> & { summary: string }>;
 
 interface Target {
   readonly saved: SavedQueue;
@@ -106,6 +106,7 @@ export class Restore {
       return {
         notes,
         lines: [this.definitions.changes, this.queueLines()].flatMap((lines) => shortened(lines, LINES_MAX)),
+        summary: this.summary(reader.messageCount),
       };
     } catch (error) {
       if (error instanceof BadBackup) throw new AdminRefusal('invalid', `the backup ${error.message}`);
@@ -340,6 +341,13 @@ export class Restore {
     return this.targets.flatMap((target) =>
       target === null || this.definitions.isLeftOut(target.saved) ? [] : target,
     );
+  }
+
+  private summary(savedCount: number): string {
+    const loadedCount = this.loaded().reduce((sum, target) => sum + target.count, 0);
+    const [load, leave] = this.options.isDryRun ? ['Would load', 'leave'] : ['Loaded', 'left'];
+    const others = loadedCount < savedCount ? `, and ${leave} out ${savedCount - loadedCount} of other queues` : '';
+    return `${load} ${loadedCount} of them${others}`;
   }
 
   private queueLines(): string[] {

@@ -23,7 +23,7 @@ import type { Log } from '../../plugin-api/log.ts';
 import { type AdminMethodDefinition, bytesOf, cellToMessage, type Fields, loadAdminMethods } from '../admin-codec.ts';
 import { describeCall, resultOf } from '../audit/admin-audit.ts';
 import { AuditLog } from '../audit/audit.ts';
-import type { AdminOperations } from '../operations.ts';
+import type { AdminOperations, Download } from '../operations.ts';
 import type { Table } from '../table.ts';
 import type { AdminAuth } from './admin-auth.ts';
 import { failureOf } from './admin-failures.ts';
@@ -280,8 +280,12 @@ async function stream(
   }
 }
 
-async function download(call: ServerWritableStream<Fields, Fields>, pieces: AsyncIterable<Buffer>): Promise<Fields> {
+async function download(call: ServerWritableStream<Fields, Fields>, pieces: Download): Promise<Fields> {
   for await (const piece of pieces) {
+    if (typeof piece === 'string') {
+      call.write({ note: piece });
+      continue;
+    }
     for (let at = 0; at < piece.length; at += partBytes) {
       if (call.cancelled) throw interrupted();
       if (!call.write({ data: piece.subarray(at, at + partBytes) })) await drained(call);

@@ -161,7 +161,8 @@ export const adminMethods: Readonly<Record<string, ServedMethod>> = {
 
   Backup: {
     kind: 'download',
-    handle: async ({ backups }, request) => (await backups()).backup(textField(request, 'vhost') || null),
+    handle: async ({ backups, objects }, request) =>
+      (await backups()).backup(textField(request, 'vhost') || null, objects.survey()),
   },
   Restore: restore,
   RestoreSelection: restore,

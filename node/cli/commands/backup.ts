@@ -1,7 +1,7 @@
 /** The commands that save and load a backup. Both verify its checksums, and report their progress on standard error. */
 import { BadBackup, Coverage, FrameReader } from '../../../proto/backup/frames.ts';
 import { errorText } from '../../../proto/base/error-text.ts';
-import { bytesOf, type Fields, textsOf } from '../../admin/admin-codec.ts';
+import { bytesOf, type Fields, textField, textsOf } from '../../admin/admin-codec.ts';
 import { count } from '../../base/words.ts';
 import { LinkFault, NodeRefusal } from '../admin-link.ts';
 import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
@@ -42,10 +42,14 @@ export const backupCommands: readonly CliCommand[] = [
 async function backup(context: CommandContext): Promise<void> {
   const { link, world, args, options } = context;
   let doubt = 'the node has an earlier release, whose backups may lack messages that move between queues';
+  const notes: string[] = [];
   async function* parts(): AsyncGenerator<Buffer> {
     try {
-      for await (const reply of link.stream('Backup', options.isVhostGiven ? { vhost: options.vhost } : {}))
-        yield bytesOf(reply, 'data');
+      for await (const reply of link.stream('Backup', options.isVhostGiven ? { vhost: options.vhost } : {})) {
+        const note = textField(reply, 'note');
+        if (note === '') yield bytesOf(reply, 'data');
+        else notes.push(note);
+      }
     } catch (error) {
       if (!(error instanceof NodeRefusal) || error.kind !== 'incomplete') throw error;
       doubt = error.message; // a refusal that follows the end of the file
@@ -54,6 +58,7 @@ async function backup(context: CommandContext): Promise<void> {
   const coverage = await step(context, 'Saved', ExitCode.output, parts(), (checked) =>
     world.writeBytes(args[0]!, checked),
   );
+  for (const note of options.isQuiet ? [] : notes) world.writeErr(`${note}\n`);
   if (coverage === Coverage.complete) return;
   throw new CommandFailure(
     ExitCode.temporary,
@@ -74,6 +79,7 @@ async function restore(context: CommandContext): Promise<void> {
   const { queue = '', toQueue = '', withAccess = false, dryRun = false } = options.own;
   const asked = { vhost: options.isVhostGiven ? options.vhost : '', queue, toQueue, withAccess, dryRun };
   const isWhole = !options.isVhostGiven && queue === '' && !dryRun;
+  let summary = '';
   const coverage = await step(
     context,
     isWhole ? 'Restored' : 'Read',
@@ -81,11 +87,13 @@ async function restore(context: CommandContext): Promise<void> {
     world.readBytes(path),
     async (checked) => {
       const reply = await link.send(isWhole ? 'Restore' : 'RestoreSelection', requestsOf(checked, asked));
+      summary = textField(reply, 'summary');
       if (dryRun) world.writeOut('Dry run: nothing was changed. A restore would:\n');
       for (const line of isWhole ? [] : textsOf(reply, 'lines')) world.writeOut(`${line}\n`);
       for (const note of textsOf(reply, 'notes')) world.writeErr(`Warning: ${note}\n`);
     },
   );
+  if (!isWhole && summary !== '' && !options.isQuiet) world.writeErr(`${summary}\n`);
   if (coverage === Coverage.uncertain)
     world.writeErr('Warning: the backup may lack messages that moved while it was made\n');
 }

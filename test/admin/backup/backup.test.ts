@@ -53,7 +53,12 @@ test('backup and restore', async (context) => {
       assert.ok(held);
       const folder = temporaryFolder('backup');
       const path = join(folder, 'file');
-      assert.match((await run(source, ['backup', path, '-p', 'plain'])).errors, /^Saved 3 messages, 0.3 MB, in /m);
+      await channel.assertQueue('fleeting', { durable: false });
+      await fill(channel, 'fleeting', numbers(2));
+      assert.match(
+        (await run(source, ['backup', path, '-p', 'plain'])).errors,
+        /^Saved 3 messages, 0.3 MB, in .*\nLeft out 3 transient messages of queues 'q' in vhost 'plain', 'fleeting' in vhost 'plain'\n$/m,
+      );
       assert.deepEqual([readdirSync(folder), statSync(path).mode & 0o777], [['file'], 0o600]);
       assert.equal((await run(source, ['backup', join(folder, 'other'), '-p', 'missing'])).code, 65);
       assert.deepEqual(readdirSync(folder), ['file']);
@@ -144,16 +149,21 @@ test('backup and restore', async (context) => {
       });
       await channel.cancel(consumerTag);
 
-      const interrupted = await restore(target, file, async () => {
-        await eventually(true, async () =>
-          /^long\t[1-9]/m.test(await control(target, 'list_queues', '-p', 'moving').catch(() => '')),
-        );
-        assert.doesNotMatch(await control(target, 'list_parameters', '-p', 'moving'), /mover/);
-        await target.process.kill();
-      });
+      const interrupted = await restore(
+        target,
+        file,
+        async () => {
+          await eventually(true, async () =>
+            /^long\t[1-9]/m.test(await control(target, 'list_queues', '-p', 'moving').catch(() => '')),
+          );
+          assert.doesNotMatch(await control(target, 'list_parameters', '-p', 'moving'), /mover/);
+          await target.process.kill();
+        },
+        '--with-access',
+      );
       assert.notEqual(interrupted.code, 0);
       target = await startNode(context, target.dataDir);
-      await restored(target, file);
+      await restored(target, file, null, '--with-access');
       const copy = await channelOf(target, 'moving');
       assert.deepEqual(await drainTexts(copy, 'long'), numbers(2400));
       assert.deepEqual(await drainTexts(copy, 'dead'), []);

@@ -45,6 +45,15 @@ test('a part of a backup', async (context) => {
     assert.deepEqual([await drainTexts(team, 'jobs'), await countOf(channel, 'jobs')], [['of the team'], 0]);
   });
 
+  await context.test('the last line says how many messages of the file were loaded', async () => {
+    for (const [line, summary] of [
+      ['--queue jobs --to-queue counted --dry-run', 'Would load 2 of them, and leave out 3 of other queues'],
+      ['--queue jobs --to-queue counted', 'Loaded 2 of them, and left out 3 of other queues'],
+      ['--queue log --to-queue counted.log', 'Loaded 1 of them, and left out 4 of other queues'],
+    ] as const)
+      assert.match((await attempt(line)).errors, new RegExp(`^Read 5 messages, .*\\n${summary}\\n$`, 'm'));
+  });
+
   await context.test('a queue with new messages gets the saved ones through a copy without bindings', async () => {
     await fill(channel, 'jobs', ['new']);
     for (const line of ['--queue jobs', '--queue jobs --dry-run'])
