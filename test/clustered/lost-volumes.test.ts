@@ -68,8 +68,9 @@ test('replaced volumes lose no backlog by default, and a loss with manual sync i
   const [first, second] = nodes as [LocalNode, LocalNode];
   const firstSentence = async () => (await findingsOf(first, 'cluster'))[0]?.sentence.split(':')[0];
   await eventually(`${second.nodeName} has lost its data and has returned with an empty disk`, firstSentence);
-  const metrics = await (await fetch(`http://127.0.0.1:${second.ports.prometheus}/metrics`)).text();
-  assert.match(metrics, /^warren_node_fault\{node="warren3@localhost",cause="lost-disk"\} 1$/m);
+  const metrics = async () => (await fetch(`http://127.0.0.1:${second.ports.prometheus}/metrics`)).text();
+  const fault = /^warren_node_fault\{node="warren3@localhost",cause="lost-disk"\} 1$/m;
+  await eventually(true, async () => fault.test(await metrics())); // a new member updates its warnings periodically
   await assert.rejects(control(first, '-t', '4', 'pre_stop'), /last complete copy of queue 'manual' in vhost '\/'/);
 
   nodes[0] = await replaceVolume(cluster, first);

@@ -5,11 +5,13 @@ import { PolicyMatcher, type PolicySubject } from '../../../cluster/metadata/pol
 import { addressText } from '../../../cluster/transport/peer/address.ts';
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
+import { Slices } from '../../base/slices.ts';
 import { podsOf } from '../../config/stateful-set.ts';
 import { findNodes, systemResolver } from '../../discovery/dns-search.ts';
 import type { NodeParts } from '../node-parts.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
-import { criticalQueues } from './critical-queues.ts';
+import { isMirrored } from '../objects/replica-rows.ts';
+import { StopImpact } from './stop-impact.ts';
 
 export interface MetadataStoreStatus {
   readonly role: 'leader' | 'follower';
@@ -37,20 +39,25 @@ export class Diagnostics {
 
   /** Returns the queues that fail a check: quorum, mirror or sync. A single node passes. @throws AdminRefusal invalid */
   async criticalQueues(check: string): Promise<readonly QueueDefinition[]> {
-    const {
-      name,
-      stores: { nodeId },
-      metadata,
-    } = this.parts;
+    const { nodeId, metadata, peers, policies } = this.parts;
     if (check !== 'quorum' && check !== 'mirror' && check !== 'sync') {
       throw new AdminRefusal('invalid', `${check}: expected quorum, mirror or sync`);
     }
-    if (metadata.view.size('nodes') === 1) return [];
-    if (check !== 'sync') return criticalQueues(this.objects, name, check);
-    return (await this.objects.sortedQueues()).filter(({ type, replication }) => {
-      if (type === 'classic' || replication === null || replication.inSync.includes(nodeId)) return false;
-      return replication.replicas.some((replica) => replica.nodeId === nodeId);
-    });
+    if (peers === null || metadata.view.size('nodes') === 1) return [];
+    const impact = new StopImpact(metadata.view, nodeId, peers);
+    const isCritical = (queue: QueueDefinition): boolean => {
+      if ((queue.type === 'classic') !== (check === 'mirror')) return false;
+      if (check === 'quorum') return impact.losesMajority(queue);
+      if (check === 'sync') return impact.isCatchingUp(queue);
+      if (impact.losesConfirms(queue)) return true;
+      const isAlone = queue.leader === nodeId && impact.otherCopies(queue).length === 0;
+      return isAlone && isMirrored(queue, policies.namesOfQueue(queue).definition, null);
+    };
+    const critical: QueueDefinition[] = [];
+    for await (const batch of new Slices().batches(await this.objects.sortedQueues())) {
+      critical.push(...batch.filter(isCritical));
+    }
+    return critical;
   }
 
   /** Returns the matching policies, with the effective one first. @throws AdminRefusal no-vhost, no-queue, no-exchange */

@@ -4,7 +4,7 @@
  * Before a stop, the node marks itself as drained in the metadata, so that leaders take back replicas on probation. It
  * waits until its queues have enough other replicas in sync. In a rolling restart, the previous node may still be catching
  * up, and its queues would otherwise become unavailable. The node then hands over its leaderships (`HandOver`). The drain
- * fails if the node still has the last complete copy of a replicated queue, because its disk may be replaced next.
+ * fails unless the stop is then known to be safe (`StopImpact`).
  *
  * Before it leaves, the node marks itself as leaving and waits until the controller has moved its replicas. It also
  * waits for nodes that began to leave earlier, so that a majority of the voters is always available.
@@ -14,17 +14,21 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import type { NodeDefinition, QueueDefinition, QueueReplication } from '../../../cluster/metadata/definitions.ts';
+import type { NodeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { membersOf } from '../../../cluster/metadata/members.ts';
+import { nodeNameOf } from '../../../cluster/metadata/node-names.ts';
+import { isOnlySilent } from '../../../cluster/metadata/state.ts';
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
+import { fetchModeOf } from '../../../cluster/replicas/sync-orders.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
-import type { Warnings } from '../../alarms/warnings.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { within } from '../../base/within.ts';
-import { queueNames } from '../../base/words.ts';
+import { names, queueNames } from '../../base/words.ts';
 import type { Log } from '../../plugin-api/log.ts';
 import { propose } from '../metadata-proposer.ts';
+import type { PolicyNames } from '../objects/policy-names.ts';
 import type { ClusterPeers, ReplicaStatusSource } from '../peers/cluster-peers.ts';
+import { StopImpact, type StopPeers } from './stop-impact.ts';
 
 const PAUSE_MS = 200;
 /**
@@ -36,12 +40,11 @@ const AGREEMENT_MS = 2000;
  * Maximum wait for a node that began to leave earlier and is down. Such a node is either being removed or has failed.
  */
 const LEAVING_MS_MAX = 30_000;
-/** Maximum wait for replicas that make no progress. */
+/** Maximum wait for replicas that do not fetch messages, or whose nodes are silent. */
 const STANDSTILL_MS = 30_000;
 
-interface DrainPeers extends Pick<ClusterPeers, 'handOver'> {
+interface DrainPeers extends StopPeers, Pick<ClusterPeers, 'handOver' | 'minority'> {
   readonly replicas: ReplicaStatusSource;
-  readonly questions: Pick<ClusterPeers['questions'], 'isLinked'>;
 }
 
 export interface DrainParts {
@@ -50,7 +53,7 @@ export interface DrainParts {
   readonly metadata: MetadataClient;
   /** Null on a standalone node. */
   readonly peers: DrainPeers | null;
-  readonly warnings: Pick<Warnings, 'faults'>;
+  readonly policies: Pick<PolicyNames, 'namesOfQueue'>;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly log: Pick<Log, 'info' | 'warn'>;
 }
@@ -74,7 +77,7 @@ export class DrainOperations {
 
   /** Returns null, or the reason why this node cannot leave the cluster, or should not stop. */
   async drain({ isLeaving, patienceMs, reason }: DrainRequest): Promise<string | null> {
-    const { peers, log } = this.parts;
+    const { metadata, nodeId, peers, log } = this.parts;
     log.info(`this node is drained before it ${isLeaving ? 'leaves the cluster for good' : 'stops'}: ${reason}`);
     if (peers === null) return isLeaving ? 'there is no other node' : null;
     const untilMs = this.nowMs() + patienceMs;
@@ -85,66 +88,72 @@ export class DrainOperations {
     }
     if (whyNot !== null) log.warn(`this node stays a member of the cluster: ${whyNot}`);
     await within(AGREEMENT_MS, this.mark(false));
-    if (!isLeaving) await this.untilOthersSuffice(untilMs, peers.replicas);
+    const impact = new StopImpact(metadata.view, nodeId, peers);
+    if (!isLeaving) await this.untilOthersSuffice(untilMs, impact, peers);
     await within(Math.max(0, untilMs - this.nowMs()), peers.handOver());
-    return whyNot ?? this.whyNotStop();
+    if (whyNot !== null) return whyNot;
+    const harm = this.whyNotStop(impact);
+    if (harm !== null) log.warn(`a stop of this node is not safe: ${harm}`);
+    return harm;
   }
 
-  private whyNotStop(): string | null {
-    const last = [...this.parts.metadata.view.rows('queues')].filter(({ replication }) => {
-      if (replication === null || (replication.replicas.length === 1 && !replication.lostDisks)) return false;
-      return replication.inSync.includes(this.parts.nodeId) && this.otherCopies(replication) === 0;
-    });
-    if (last.length === 0) return null;
-    const why = `it has the last complete copy of ${queueNames(last)}`;
-    this.parts.log.warn(`this node must keep its disk: ${why}`);
-    return why;
+  private whyNotStop(impact: StopImpact): string | null {
+    const { metadata, nodeId } = this.parts;
+    const queues = this.queuesThatNeedThisNode(impact);
+    const last = queues.filter(
+      (queue) => queue.replication?.inSync.includes(nodeId) && impact.otherCopies(queue).length === 0,
+    );
+    if (last.length > 0) return `it has the last complete copy of ${queueNames(last)}`;
+    if (queues.length > 0) {
+      const missing = [...new Set(queues.flatMap((queue) => impact.missingCopies(queue)))].map((id) => {
+        return `${nodeNameOf(metadata.view, id)} ${impact.answers(id) ? 'has not caught up' : 'does not answer'}`;
+      });
+      return [`${queueNames(queues)} would confirm nothing without it`, ...missing].join('; ');
+    }
+    const voters = impact.neededVoters();
+    return voters.length === 0 ? null : `the cluster has no majority without it and ${names(voters)}`;
   }
 
-  /** Counts the complete replicas on other running nodes. */
-  private otherCopies({ inSync, marked }: QueueReplication): number {
-    return inSync.filter((nodeId) => nodeId !== this.parts.nodeId && !marked.includes(nodeId) && this.isUp(nodeId))
-      .length;
-  }
-
-  private isUp(nodeId: string): boolean {
-    const { metadata, peers, warnings } = this.parts;
-    const node = metadata.view.get('nodes', nodeId);
-    // Without a majority, the metadata still names the former disks of nodes that have returned empty.
-    const isEmpty = warnings.faults().some((fault) => fault.cause === 'lost-disk' && fault.node === node?.name);
-    return node?.isUp !== false && (!isEmpty || peers?.questions.isLinked(nodeId) === true);
-  }
-
-  private async untilOthersSuffice(untilMs: number, source: ReplicaStatusSource): Promise<void> {
-    let before = '';
-    let sinceMs = this.nowMs();
-    for (;;) {
-      const queues = this.queuesThatNeedThisNode();
-      const nowMs = this.nowMs();
-      if (queues.length === 0 || nowMs >= untilMs) return;
-      const shares = queues.flatMap((queue) => source.status(queue)?.replicas.map(({ synced }) => synced) ?? []);
-      // Whole percents: a slow replica follows the traffic for ever without getting in sync.
-      const state = `${queues.length} ${shares.map((share) => Math.round(100 * (share ?? 0))).join()}`;
-      if (before === '') this.parts.log.info(`${queues.length} queues need this node until a replica has caught up`);
-      if (state !== before) sinceMs = nowMs;
-      else if (nowMs - sinceMs >= STANDSTILL_MS) return;
-      before = state;
+  /**
+   * Waits for the missing copies of the queues that need this node. A replica that fetches messages gets all the time
+   * until `untilMs`: only its leader knows its progress, and it can be behind the transfers of other queues.
+   */
+  private async untilOthersSuffice(untilMs: number, impact: StopImpact, peers: DrainPeers): Promise<void> {
+    const { metadata, log } = this.parts;
+    let fetchingAtMs: number | null = null;
+    while (this.nowMs() < untilMs) {
+      // Without a majority, the metadata shows no end of a node, and no replica can enter an in-sync set.
+      const minority = peers.minority();
+      const mayReturn = (id: string): boolean =>
+        minority?.endedIds.includes(id) !== true &&
+        (metadata.view.get('nodes', id)?.isUp !== false || isOnlySilent(metadata.view, id));
+      const queues = this.queuesThatNeedThisNode(impact).filter((queue) => {
+        const missing = impact.missingCopies(queue);
+        return missing.length === 0 || missing.some(mayReturn); // without any, a lost replica is about to be added
+      });
+      if (queues.length === 0) return;
+      if (fetchingAtMs === null) log.info(`${queues.length} queues need this node until a replica has caught up`);
+      const isFetching = minority === null && queues.some((queue) => this.isFetching(queue, impact, peers.replicas));
+      if (fetchingAtMs === null || isFetching) fetchingAtMs = this.nowMs();
+      if (this.nowMs() - fetchingAtMs >= STANDSTILL_MS) return;
       await pause(PAUSE_MS);
     }
   }
 
-  /**
-   * Returns the queues that would have too few replicas in sync without this node, and that have a running replica that
-   * can catch up.
-   */
-  private queuesThatNeedThisNode(): readonly QueueDefinition[] {
-    const { metadata, nodeId: self } = this.parts;
-    return [...metadata.view.rows('queues')].filter(({ replication }) => {
-      if (replication === null) return false;
-      const { inSync, marked, minInSync, replicas } = replication;
-      const complete = inSync.filter((nodeId) => !marked.includes(nodeId));
-      if (!complete.includes(self) || this.otherCopies(replication) >= Math.max(1, minInSync)) return false;
-      return replicas.some(({ nodeId }) => !complete.includes(nodeId) && this.isUp(nodeId));
+  private queuesThatNeedThisNode(impact: StopImpact): readonly QueueDefinition[] {
+    return [...this.parts.metadata.view.rows('queues')].filter((queue) => impact.losesConfirms(queue));
+  }
+
+  /** Returns whether a replica on another node fetches its missing messages, by its policy or by an order. */
+  private isFetching(queue: QueueDefinition, impact: StopImpact, source: ReplicaStatusSource): boolean {
+    const { metadata, policies } = this.parts;
+    const status = source.status(queue);
+    if (status === null || status.isSyncStopped) return false;
+    const { definition } = policies.namesOfQueue(queue);
+    const missing = impact.missingCopies(queue);
+    return status.replicas.some(({ nodeId, synced }) => {
+      if (!missing.includes(nodeId) || !impact.answers(nodeId)) return false;
+      return (synced ?? 0) > 0 || fetchModeOf(queue, definition, nodeId, metadata.view).isAutomatic;
     });
   }
 

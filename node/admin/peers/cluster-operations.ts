@@ -134,7 +134,11 @@ export class ClusterOperations {
  * Returns true if a member is running as seen from the node `self`: the member is considered alive, and `self` has a
  * link to it.
  */
-export function isRunning({ nodeId, isUp }: NodeDefinition, self: string, questions: PeerQuestions | null): boolean {
+export function isRunning(
+  { nodeId, isUp }: NodeDefinition,
+  self: string,
+  questions: Pick<PeerQuestions, 'isLinked'> | null,
+): boolean {
   return nodeId === self || (isUp !== false && questions?.isLinked(nodeId) === true);
 }
 

@@ -2,7 +2,7 @@
 import { compilePattern } from '../../../proto/base/pattern.ts';
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import { textField, textsOf } from '../../admin/admin-codec.ts';
-import { isLeaderless } from '../../admin/maintenance/critical-queues.ts';
+import { isLeaderless } from '../../admin/maintenance/leaderless-queues.ts';
 import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
 import { failCheck, printRows, type Row, readRows, vhostNames } from '../commands/command-parts.ts';
 import { pass } from '../commands/health.ts';

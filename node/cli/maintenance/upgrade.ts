@@ -49,14 +49,15 @@ export const upgradeCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'check_if_node_is_quorum_critical',
-    summary: 'Health check that fails if a quorum queue or stream has no majority without the node',
+    summary:
+      'Health check that fails if a quorum queue or stream has no majority of complete replicas without the node',
     banner: (_args, _options, nodeName) =>
       `Checking if node ${nodeName} is critical for quorum of any queues/streams ...`,
     run: (context) => checkQueues(context, 'quorum'),
   }),
   command({
     name: 'check_if_node_is_mirror_sync_critical',
-    summary: 'Health check that fails if the node leads a mirrored queue without a synchronised mirror',
+    summary: 'Health check that fails if a mirrored queue has too few synchronised replicas without the node',
     banner: (_args, _options, nodeName) =>
       `Checking if node ${nodeName} is critical for data safety of any classic mirrored queues ...`,
     run: (context) => checkQueues(context, 'mirror'),
@@ -70,7 +71,7 @@ export const upgradeCommands: readonly CliCommand[] = [
   command({
     name: 'await_online_quorum_plus_one',
     usage: '[--timeout <timeout>]',
-    summary: 'Waits until all quorum queues and streams have a majority without the node',
+    summary: 'Waits until all quorum queues and streams have a majority of complete replicas without the node',
     banner: (_args, options) =>
       `Will wait for a quorum + 1 of nodes to be online for all quorum queues and streams for ${options.timeoutSeconds} seconds...`,
     run: (context) =>
@@ -83,7 +84,7 @@ export const upgradeCommands: readonly CliCommand[] = [
   command({
     name: 'await_online_synchronized_mirror',
     usage: '[--timeout <timeout>]',
-    summary: 'Waits until the mirrored queues that the node leads have a synchronised mirror',
+    summary: 'Waits until all mirrored queues have enough synchronised replicas without the node',
     banner: (_args, options) =>
       `Will wait for a synchronised mirror be online for all classic mirrored queues for ${options.timeoutSeconds} seconds...`,
     run: (context) =>

@@ -1,12 +1,18 @@
-/** Draining a node: the conditions that it waits for, and the result if they are not met. */
+/** Stopping a node: what a drain waits for, and when the drain and the health checks call a stop safe. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Command } from '../../../cluster/metadata/commands.ts';
+import type { QueueDefinition, QueueReplication } from '../../../cluster/metadata/definitions.ts';
 import type { ReplicatedDefinition } from '../../../cluster/metadata/election.ts';
+import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import { MetadataUnavailable } from '../../../cluster/metadata-client.ts';
 import { statusOf } from '../../../cluster/replicas/replicas-status.ts';
-import { DrainOperations } from '../../../node/admin/maintenance/drain-operations.ts';
+import { Diagnostics } from '../../../node/admin/maintenance/diagnostics.ts';
+import { DrainOperations, type DrainParts } from '../../../node/admin/maintenance/drain-operations.ts';
+import type { NodeParts } from '../../../node/admin/node-parts.ts';
+import type { ObjectOperations } from '../../../node/admin/objects/object-operations.ts';
 import { silentLog } from '../../../node/logging/log.ts';
 import { HeldMetadata } from '../../cluster/replicas/support.ts';
 
@@ -16,27 +22,76 @@ class World {
   hasMajority = true;
   handedOver: string[] = [];
   nowMs = 0;
-  /** The nodes that have returned with an empty disk. */
-  empty: string[] = [];
+  unlinked: readonly string[] = [];
+  /** The unlinked nodes whose ports are closed. */
+  closed: readonly string[] = [];
+  stalled: readonly string[] = [];
+  policy = {};
 
   drainOf(nodeId: string): DrainOperations {
+    return new DrainOperations(this.partsOf(nodeId));
+  }
+
+  /** Returns the health checks that fail on a node. */
+  async failingChecks(nodeId: string): Promise<string> {
+    // The casts are safe: the checks use no other parts.
+    const objects = { sortedQueues: async () => [...this.metadata.view.rows('queues')] } as unknown as ObjectOperations;
+    const diagnostics = new Diagnostics(this.partsOf(nodeId) as NodeParts, objects);
+    const failing: string[] = [];
+    for (const check of ['quorum', 'mirror', 'sync']) {
+      if ((await diagnostics.criticalQueues(check)).length > 0) failing.push(check);
+    }
+    return failing.join();
+  }
+
+  /** Declares the queue `q` on A, B and C with a minimum of two copies, and changes its roster. */
+  declare(type: QueueDefinition['type'], roster: Partial<QueueReplication>, replicas = ['A', 'B', 'C']): void {
+    this.metadata.view.put('cluster', { clusterId: 'c', name: 'c', featureLevel: FEATURE_LEVEL });
+    const queue = this.metadata.declare('q', replicas, Math.min(2, replicas.length));
+    this.metadata.view.put('queues', { ...queue, type, replication: { ...queue.replication!, ...roster } });
+  }
+
+  /** Lets time pass, and waits until a drain has seen that. */
+  async pass(ms: number): Promise<void> {
+    await nextTurn();
+    this.nowMs += ms;
+    await new Promise<void>((resolve) => {
+      this.onClockRead = resolve;
+    });
+    await nextTurn();
+  }
+
+  private onClockRead = (): void => {};
+
+  private partsOf(nodeId: string): DrainParts {
     const propose = async (command: Command) => {
       if (!this.hasMajority) throw new MetadataUnavailable('no majority');
       return this.metadata.apply(command);
     };
-    return new DrainOperations({
+    const minority = { reason: '', endedIds: this.closed, isCutOff: false, mayBeRelinking: false };
+    return {
       nodeId,
       incarnation: 1,
       metadata: { view: this.metadata.view, propose } as unknown as MetadataClient,
       peers: {
         handOver: async () => void this.handedOver.push(nodeId),
         replicas: { status: (queue) => statusOf(queue as ReplicatedDefinition, null, false) },
-        questions: { isLinked: (other) => !this.empty.includes(other) },
+        questions: { isLinked: (other) => !this.unlinked.includes(other) },
+        isDiskStalled: (other) => this.stalled.includes(other),
+        hasVote: () => true,
+        minority: () => (this.hasMajority ? null : minority),
       },
-      warnings: { faults: () => this.empty.map((id) => ({ node: `rabbit@${id}`, cause: 'lost-disk', text: '' })) },
-      clock: { monotonicMs: () => this.nowMs },
+      policies: {
+        namesOfQueue: () => ({ policy: null, operatorPolicy: null, tooComplex: [], definition: this.policy }),
+      },
+      clock: {
+        monotonicMs: () => {
+          this.onClockRead();
+          return this.nowMs;
+        },
+      },
       log: silentLog,
-    });
+    };
   }
 }
 
@@ -82,7 +137,7 @@ test('a leaving node that has failed delays the next one by at most 30 seconds',
   assert.equal(await world.drainOf('C').drain(leaving), null);
   world.metadata.apply({ type: 'node-down', nodeId: 'C', incarnation: 1 });
   const second = world.drainOf('B').drain({ ...leaving, patienceMs: 60_000 });
-  await new Promise((resolve) => setImmediate(resolve));
+  await nextTurn();
   world.nowMs = 31_000;
   assert.equal(await second, null);
 });
@@ -106,25 +161,91 @@ test('without a majority a node cannot leave, but it still attempts the hand-ove
 
 const stopping = { isLeaving: false, patienceMs: 100_000, reason: '' };
 
-test('a stopping node waits for a replica to catch up, unless it makes no progress', async () => {
+const STALLS = "queue 'q' in vhost '/' would confirm nothing without it";
+const LAST = "it has the last complete copy of queue 'q' in vhost '/'";
+const WITHOUT_C = { inSync: ['A', 'B'] };
+
+for (const type of ['classic', 'quorum', 'stream'] as const) {
+  const check = type === 'classic' ? 'mirror' : 'quorum';
+  const sync = type === 'classic' ? '' : 'sync';
+  for (const [what, roster, trouble, why, failing] of [
+    ['all replicas are complete', {}, {}, null, ''],
+    ['another replica is fetching', WITHOUT_C, {}, `${STALLS}; rabbit@C has not caught up`, check],
+    ['another replica has restarted', { marked: ['C'] }, {}, `${STALLS}; rabbit@C has not caught up`, check],
+    ['another node has no link', {}, { unlinked: ['C'] }, `${STALLS}; rabbit@C does not answer`, check],
+    ["another node's disk hangs", {}, { stalled: ['C'] }, `${STALLS}; rabbit@C does not answer`, check],
+    ['no other replica is complete', { marked: ['A', 'C'] }, {}, LAST, check],
+    ['its own replica is fetching', { inSync: ['A', 'C'] }, {}, null, sync],
+    ['its own replica has restarted', { marked: ['B'] }, {}, null, sync],
+  ] as const) {
+    test(`the stop of a follower is ${why === null ? 'safe' : 'not safe'} for a ${type} queue if ${what}`, async () => {
+      const world = new World();
+      Object.assign(world, trouble);
+      world.declare(type, roster);
+      assert.equal(await world.failingChecks('B'), failing);
+      assert.equal(await world.drainOf('B').drain({ ...stopping, patienceMs: 0 }), why);
+    });
+  }
+}
+
+test('a queue that needs all its replicas fails the health check, but not the drain, unless it has lost one', async () => {
   const world = new World();
-  world.metadata.declare('q', ['A', 'B', 'C'], 2);
-  alterInSync(world, 'q', ['A', 'B']); // C was restarted and is catching up
+  world.declare('quorum', {}, ['A', 'B']);
+  assert.equal(await world.failingChecks('B'), 'quorum');
+  assert.equal(await world.drainOf('B').drain(stopping), null);
+  world.declare('quorum', { lostDisks: ['rabbit@C'] }, ['A', 'B']);
+  assert.equal(await world.failingChecks('C'), 'sync');
+  assert.equal(await world.drainOf('B').drain({ ...stopping, patienceMs: 0 }), STALLS);
+});
+
+test('a stop is not safe if the cluster would lose its majority', async () => {
+  const world = new World();
+  world.declare('classic', { minInSync: 1 }, ['A', 'B']);
+  world.unlinked = ['C'];
+  assert.equal(await world.drainOf('B').drain(stopping), "the cluster has no majority without it and 'rabbit@C'");
+});
+
+test('a stopping follower waits for a replica that fetches, although it sees no progress', async () => {
+  const world = new World();
+  world.declare('quorum', WITHOUT_C);
   const drained = world.drainOf('B').drain(stopping);
-  await new Promise((resolve) => setImmediate(resolve));
+  await world.pass(90_000);
   assert.deepEqual(world.handedOver, []);
   alterInSync(world, 'q', ['A', 'B', 'C']);
   assert.equal(await drained, null);
   assert.deepEqual(world.handedOver, ['B']);
-
-  alterInSync(world, 'q', ['A', 'B']); // C makes no progress
-  const late = world.drainOf('A').drain(stopping);
-  await new Promise((resolve) => setImmediate(resolve));
-  assert.deepEqual(world.handedOver, ['B']);
-  world.nowMs = 40_000;
-  assert.equal(await late, null);
-  assert.deepEqual(world.handedOver, ['B', 'A']);
 });
+
+for (const [what, arrange, why] of [
+  [
+    'a mirror that waits for an order',
+    (world: World) => {
+      world.policy = { 'ha-sync-mode': 'manual' };
+      const replicas = ['A', 'B', 'C'].map((nodeId, i) => ({ nodeId, assignment: i + 1 }));
+      world.declare('classic', { ...WITHOUT_C, replicas });
+    },
+    'has not caught up',
+  ],
+  [
+    'a silent node',
+    (world: World) => {
+      world.declare('quorum', {});
+      world.metadata.apply({ type: 'node-down', nodeId: 'C', incarnation: 1 });
+    },
+    'does not answer',
+  ],
+] as const) {
+  test(`a stopping node waits 30 seconds for ${what}, and then fails`, async () => {
+    const world = new World();
+    arrange(world);
+    const drained = world.drainOf('B').drain(stopping);
+    await world.pass(29_000);
+    assert.deepEqual(world.handedOver, []);
+    await world.pass(1000);
+    assert.deepEqual(world.handedOver, ['B']);
+    assert.equal(await drained, `${STALLS}; rabbit@C ${why}`);
+  });
+}
 
 test('a stopping node does not wait if enough replicas are in sync or the lagging ones are down', async () => {
   const world = new World();
@@ -137,12 +258,10 @@ test('a stopping node does not wait if enough replicas are in sync or the laggin
   assert.deepEqual(world.handedOver, ['B', 'A']);
 });
 
-test('a stop fails if the other copies were lost, even without a majority that could record this', async () => {
+test('the last node of a cluster does not wait for the others, although no majority has recorded their end', async () => {
   const world = new World();
-  world.metadata.declare('q', ['A', 'B', 'C'], 2);
+  world.declare('quorum', {});
   world.hasMajority = false;
-  world.empty = ['B'];
-  assert.equal(await world.drainOf('A').drain(stopping), null);
-  world.empty = ['B', 'C'];
-  assert.equal(await world.drainOf('A').drain(stopping), "it has the last complete copy of queue 'q' in vhost '/'");
+  world.unlinked = world.closed = ['B', 'C'];
+  assert.equal(await world.drainOf('A').drain(stopping), LAST);
 });

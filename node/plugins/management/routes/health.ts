@@ -7,7 +7,7 @@ import type { QueueDefinition } from '../../../../cluster/metadata/definitions.t
 import type { JsonObject } from '../../../../proto/base/json.ts';
 import { resourceText } from '../../../../proto/base/resource-text.ts';
 import { listenerProtocolOf } from '../../../admin/listener-names.ts';
-import { type CriticalRule, criticalQueues } from '../../../admin/maintenance/critical-queues.ts';
+import { leaderlessQueues } from '../../../admin/maintenance/leaderless-queues.ts';
 import { selectQueues } from '../../../admin/objects/queue-selection.ts';
 import type { BrokerOperations } from '../../../admin/operations.ts';
 import { withSilentNodes } from '../../../http/list-query.ts';
@@ -109,13 +109,13 @@ export const healthRoutes: readonly Route[] = [
   ...['all-vhosts', 'all-vhosts/pattern/:pattern', 'vhost/:vhost', 'vhost/:vhost/pattern/:pattern'].map(leaderCheck),
   criticalCheck(
     '/api/health/checks/node-is-quorum-critical',
-    'Checks that quorum queues and streams keep a majority if this node stops.',
+    'Checks that quorum queues and streams keep a majority of complete replicas if this node stops.',
     'quorum',
     'There are quorum queues that would lose their quorum if the target node is shut down',
   ),
   criticalCheck(
     '/api/health/checks/node-is-mirror-sync-critical',
-    'Checks that the mirrored queues which this node leads have a synchronised mirror.',
+    'Checks that mirrored queues keep enough synchronised replicas if this node stops.',
     'mirror',
     'There are classic mirrored queues without online synchronised mirrors',
   ),
@@ -153,10 +153,10 @@ function alarmAnswer(nodes: readonly { readonly node: string; readonly alarms: r
 const QUEUES_NAMED_MAX = 100;
 
 /** Returns a check for queues that depend on this node. */
-function criticalCheck(path: string, summary: string, rule: CriticalRule, reason: string): Route {
-  const handle: Route['handle'] = async ({ user }, { objects, node }) => {
+function criticalCheck(path: string, summary: string, rule: 'quorum' | 'mirror', reason: string): Route {
+  const handle: Route['handle'] = async ({ user }, { objects, diagnostics }) => {
     if (objects.declared.size('nodes') === 1) return json({ ...OK, reason: 'single node cluster' });
-    return queuesAnswer(await criticalQueues(objects, node.name, rule), user, reason);
+    return queuesAnswer(await (await diagnostics()).criticalQueues(rule), user, reason);
   };
   return { method: 'GET', path, tag: 'management', summary, handle };
 }
@@ -168,12 +168,12 @@ function leaderCheck(selection: string): Route {
     tag: 'management',
     takesVisibleVhost: true,
     summary: 'Checks that the selected quorum queues have a leader that answers and has a majority.',
-    handle: async ({ params: { vhost, pattern = '' }, user }, { objects, node }) => {
+    handle: async ({ params: { vhost, pattern = '' }, user }, { objects }) => {
       const candidates = [...objects.declared.rows('queues')].filter(
         (queue) => queue.type === 'quorum' && queue.vhost === (vhost ?? queue.vhost),
       );
       const isMeant = await selectQueues(candidates, { vhostPattern: '', queuePattern: pattern });
-      const queues = await criticalQueues(objects, node.name, 'leaderless', isMeant);
+      const queues = await leaderlessQueues(objects, isMeant);
       return queuesAnswer(queues, user, 'Detected quorum queues without an elected leader');
     },
   };
