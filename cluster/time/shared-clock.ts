@@ -6,18 +6,25 @@
  */
 import type { Clock } from '../../proto/base/clock.ts';
 import { AGREEMENT_MS } from './agreement.ts';
+import { Pauses } from './pauses.ts';
 
 export class SharedClock implements Clock {
   /** The Unix time of the cluster minus the monotonic clock. Null on a single node. */
   offsetMs: number | null = null;
+  readonly pauses: Pauses;
   private readonly own: Clock;
 
   constructor(own: Clock) {
     this.own = own;
+    this.pauses = new Pauses(own);
   }
 
   monotonicMs(): number {
     return this.own.monotonicMs();
+  }
+
+  pausedMsSince(monotonicMs: number): number {
+    return this.pauses.msSince(monotonicMs);
   }
 
   wallMs(): number {

@@ -190,12 +190,13 @@ export const longTests = [
   'sim/silences',
   'sim/unserved',
 
-  // Sweeps through all routes, scripts or points of interruption, and the wait for the periodic check of certificates.
+  // Sweeps through all routes, scripts or points of interruption, and waits for real time.
   'cli/tools/every-command',
   'clients/manual-pages',
   'conformance/amqp091/large-bodies',
   'conformance/mqtt/scripts',
   'conformance/random/random-client',
+  'network/pauses',
   'plugins/management/every-route',
   'plugins/migration/one-broker',
   'plugins/migration/nodes',

@@ -2,9 +2,11 @@
  * Opens the access control of a node: the backends of its configuration, and the cache for their answers. While access
  * control is open, connections are closed when their login expires.
  */
+
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { MetadataClient } from '../../cluster/metadata-client.ts';
+import { pausedMs } from '../../proto/base/clock.ts';
 import { systemRepeater } from '../base/repeaters.ts';
 import { StartError } from '../base/start-error.ts';
 import type { Basics } from '../config/basics.ts';
@@ -89,7 +91,12 @@ export async function openAccess(parts: AccessParts, backends: BackendRegistry):
       if (changes.some(({ table }) => table === 'users' || table === 'vhosts')) answers.clear();
     },
   });
-  const stopChecks = systemRepeater.every(EXPIRY_CHECK_MS, () => broker.connections.closeExpired(clock.wallMs()));
+  let checkedAtMs = clock.monotonicMs();
+  const stopChecks = systemRepeater.every(EXPIRY_CHECK_MS, () => {
+    // A login that has expired during a pause lasts until the next check, because its renewal may still be unread.
+    broker.connections.closeExpired(clock.wallMs() - pausedMs(clock, checkedAtMs));
+    checkedAtMs = clock.monotonicMs();
+  });
   const attempts = new LoginAttempts(config.values.trackAuthAttemptSource);
   const limit = new LoginLimit(clock, randomBytes(16).toString('base64'), delay);
   const revokedListeners: Parameters<OpenAccess['onRevoked']>[0][] = [];

@@ -42,17 +42,24 @@ export class BrokerClock {
     this.timer = null;
     if (atMonotonicMs === Number.POSITIVE_INFINITY) return;
     const delayMs = Math.min(Math.max(1, Math.ceil(atMonotonicMs - this.clock.monotonicMs())), TIMEOUT_MAX_MS);
-    this.timer = setTimeout(this.run, delayMs);
+    this.timer = setTimeout(this.onTimer, delayMs);
     this.timer.unref();
   }
 
+  /** After a long turn, the sockets are read first. They may hold the acknowledgement that a deadline waits for. */
+  private readonly onTimer = (): void => {
+    if (this.clock.monotonicMs() - this.timerAtMs < LATE_MS) this.run();
+    else setImmediate(this.run);
+  };
+
   private readonly run = (): void => {
-    this.timer = null;
     this.timerAtMs = Number.POSITIVE_INFINITY;
     if (this.broker === null) return;
     this.arm(Math.min(this.timerAtMs, this.broker.advance(this.clock.monotonicMs())));
   };
 }
 
+/** A timer that is this late shows that the sockets have not been read for a while. */
+const LATE_MS = 10;
 /** The longest timeout, below the limit of setTimeout (2^31 ms). Calling the broker too early is harmless. */
 const TIMEOUT_MAX_MS = 2 ** 30;

@@ -1,4 +1,6 @@
 /** One-shot timers for client connections. Tests replace them with a manual clock, so that they never have to wait. */
+import { type Clock, pausedMs } from '../../proto/base/clock.ts';
+
 export interface TimerHandle {
   cancel(): void;
 }
@@ -6,14 +8,20 @@ export interface TimerHandle {
 export interface Timers {
   /** Calls `run` once after `delayMs`, unless cancelled. Never keeps the process alive. */
   after(delayMs: number, run: () => void): TimerHandle;
+  /** Timers that a pause of the process does not postpone. Absent if it does not postpone these either. */
+  readonly punctual?: Timers;
 }
 
 export function delay(timers: Timers, delayMs: number): Promise<void> {
   return new Promise((resolve) => timers.after(delayMs, resolve));
 }
 
-/** Calls `run` after each interval until it is cancelled, which `run` itself may do. */
-export function every(timers: Timers, intervalMs: number, run: () => void): TimerHandle {
+/**
+ * Calls `run` after each interval until it is cancelled, which `run` itself may do. A pause of the process does not
+ * postpone it, because the client waits for its heartbeats meanwhile.
+ */
+export function every(source: Timers, intervalMs: number, run: () => void): TimerHandle {
+  const timers = source.punctual ?? source;
   const tick = (): void => {
     timer = timers.after(intervalMs, tick);
     run();
@@ -48,5 +56,59 @@ class SystemTimerHandle implements TimerHandle {
 export class SystemTimers implements Timers {
   after(delayMs: number, run: () => void): TimerHandle {
     return new SystemTimerHandle(delayMs, run);
+  }
+}
+
+/**
+ * The timers of client connections. Time in which the process did not run does not count, and the sockets are read once
+ * more before a timer runs. So a time limit never ends because this node was not listening.
+ */
+export class ClientTimers implements Timers {
+  readonly punctual: Timers;
+  readonly clock: Clock;
+
+  constructor(clock: Clock, punctual: Timers = new SystemTimers()) {
+    this.clock = clock;
+    this.punctual = punctual;
+  }
+
+  after(delayMs: number, run: () => void): TimerHandle {
+    return new ClientTimerHandle(this, delayMs, run);
+  }
+}
+
+class ClientTimerHandle implements TimerHandle {
+  private readonly timers: ClientTimers;
+  private readonly startMs: number;
+  private readonly delayMs: number;
+  /** Null after `cancel`. */
+  private run: (() => void) | null;
+  private timer: TimerHandle;
+
+  constructor(timers: ClientTimers, delayMs: number, run: () => void) {
+    this.timers = timers;
+    this.startMs = timers.clock.monotonicMs();
+    this.delayMs = delayMs;
+    this.run = run;
+    this.timer = this.wait(delayMs);
+  }
+
+  cancel(): void {
+    this.run = null;
+    this.timer.cancel();
+  }
+
+  /** The event loop reads the sockets between its timers and its immediates. */
+  private wait(delayMs: number): TimerHandle {
+    return this.timers.punctual.after(delayMs, () => setImmediate(() => this.judge()));
+  }
+
+  private judge(): void {
+    if (this.run === null) return;
+    const { clock } = this.timers;
+    const lostMs = pausedMs(clock, this.startMs);
+    const leftMs = this.startMs + this.delayMs + lostMs - clock.monotonicMs();
+    if (lostMs > 0 && leftMs > 0) this.timer = this.wait(Math.ceil(leftMs));
+    else this.run();
   }
 }

@@ -15,7 +15,7 @@ import { nodeNameOf } from '../../cluster/metadata/node-names.ts';
 import { isOnlySilent } from '../../cluster/metadata/state.ts';
 import type { MetadataClient, MetadataListener } from '../../cluster/metadata-client.ts';
 import { CacheBudget } from '../../proto/base/cache-budget.ts';
-import type { Clock, MessageTime } from '../../proto/base/clock.ts';
+import { type Clock, type MessageTime, pausedMs } from '../../proto/base/clock.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import type { MessageStore } from '../../storage/messages/message-store.ts';
 import type { SegmentStore } from '../../storage/segments/segment-store.ts';
@@ -308,6 +308,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       publisherIdOf: (id, life) => publisherIdOf(metadata.view.get('nodes', id), life),
       deadlines: this.deadlines,
       monotonicMs: () => clock.monotonicMs(),
+      pausedMsSince: (sinceMs) => pausedMs(clock, sinceMs),
       findQueue: (queueId) => this.leaderSideOf(queueId),
       nextHolderId: () => this.nextHolderId(),
       onReply: (message) => this.session.replies.deliver(message),

@@ -52,6 +52,10 @@ export class HttpConnection implements PendingHandshake {
     return this.accepted.socket.writable && this.accepted.socket.writableLength > 0;
   }
 
+  get timers(): HttpContext['timers'] {
+    return this.context.timers;
+  }
+
   /** Registers a request. Returns false if it must not be handled, because the connection is closed. */
   begin(response: ServerResponse): boolean {
     if (this.responses.size >= PIPELINED_MAX) this.giveUp();

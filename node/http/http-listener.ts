@@ -3,8 +3,10 @@
  * passes them to an HTTP server of Node.js that does not listen itself.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { DescriptorLimits } from '../../cluster/transport/peer/descriptors.ts';
+import { type Clock, pausedMs } from '../../proto/base/clock.ts';
 import { HEADER_BYTES_MAX } from '../access/authorization.ts';
 import type { HttpOptions } from '../config/settings/http.ts';
 import type { AcceptContext, Accepted, AcceptSteps } from '../network/accept/acceptor.ts';
@@ -13,10 +15,11 @@ import { Listener, type ListenerAddress } from '../network/listener.ts';
 import { HttpConnection, type HttpContext } from './connection.ts';
 import { HttpRoom } from './room.ts';
 
-export type HttpClient = Pick<HttpConnection, 'address' | 'options' | 'transportOf'>;
+export type HttpClient = Pick<HttpConnection, 'address' | 'options' | 'timers' | 'transportOf'>;
 export type RequestHandler = (request: IncomingMessage, response: ServerResponse, client: HttpClient) => void;
 
 export interface HttpListenerParts extends Pick<AcceptContext, 'timers' | 'log'> {
+  readonly clock: Clock;
   readonly options: HttpOptions;
   readonly descriptors: DescriptorLimits;
   readonly handler: RequestHandler;
@@ -30,7 +33,7 @@ export class HttpListener {
   private listener: Listener | null = null;
 
   constructor(parts: HttpListenerParts) {
-    const { options, timers, log, descriptors } = parts;
+    const { clock, options, timers, log, descriptors } = parts;
     this.parts = parts;
     const handshakes = new Handshakes(Infinity, () => {}); // `HttpRoom` limits the connections
     const room = new HttpRoom(descriptors, () => this.evict(), options.connectionsMax || Infinity);
@@ -41,9 +44,11 @@ export class HttpListener {
     // "100 Continue" is sent after the login, when the body is read.
     server.on('checkContinue', (request, response) => this.onRequest(request, response));
     server.on('clientError', (error, socket) => this.connections.get(socket)?.onError(error));
-    server.setTimeout(options.inactivityMs).on('timeout', (socket: Duplex) => {
+    server.setTimeout(options.inactivityMs).on('timeout', (socket: Socket) => {
       // Close only a client that does not read. A connection is also silent while the node works on a long request.
-      if (this.connections.get(socket)?.isStalled === true) socket.destroy();
+      if (this.connections.get(socket)?.isStalled !== true) return;
+      if (pausedMs(clock, clock.monotonicMs() - options.inactivityMs) > 0) socket.setTimeout(options.inactivityMs);
+      else socket.destroy();
     });
     this.server = server;
   }

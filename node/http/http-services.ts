@@ -8,7 +8,7 @@ import { ListenFault } from '../base/listen-fault.ts';
 import { OnDemand } from '../base/on-demand.ts';
 import { StartError } from '../base/start-error.ts';
 import type { Stops } from '../base/stops.ts';
-import { SystemTimers } from '../base/timers.ts';
+import { ClientTimers } from '../base/timers.ts';
 import type { HttpOptions } from '../config/settings/http.ts';
 import type { TlsSettings } from '../config/settings/tls.ts';
 import type { ListenAddress } from '../config/values.ts';
@@ -35,7 +35,7 @@ export interface HttpService {
   load(): Promise<HttpSite>;
 }
 
-type HttpParts = Pick<NodeParts, 'config' | 'log' | 'tls' | 'metadata' | 'access' | 'frontEnds'>;
+type HttpParts = Pick<NodeParts, 'config' | 'clock' | 'log' | 'tls' | 'metadata' | 'access' | 'frontEnds'>;
 
 export class HttpServices {
   private readonly parts: HttpParts;
@@ -72,14 +72,15 @@ export class HttpServices {
 
   private async openPort(wanted: HttpPort, handler: RequestHandler, stops: Stops): Promise<void> {
     const { prefix, protocol, purpose, address, options } = wanted;
-    const { config, log, tls, frontEnds } = this.parts;
+    const { config, clock, log, tls, frontEnds } = this.parts;
     const { trustedProxies, handshakeTimeoutMs, tlsHandshakeTimeoutMs } = config.values;
     const certificates = wanted.tls === null ? null : await tls.open(prefix, wanted.tls);
     const { HttpListener } = await import('./http-listener.ts');
     const listener = new HttpListener({
       options,
       handler,
-      timers: new SystemTimers(),
+      clock,
+      timers: new ClientTimers(clock),
       descriptors: ownDescriptorLimits(),
       log: { warning: (text) => log.warn(text, { protocol }) },
     });

@@ -4,6 +4,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { finished } from 'node:stream';
+import type { HttpClient } from './http-listener.ts';
 import { ApiError, badRequest } from './route.ts';
 
 /** Number of bytes of each body that do not count towards the total, so that uploads cannot block ordinary requests. */
@@ -23,10 +24,9 @@ export class RequestBodies {
 
   /**
    * Reads the body and calls `use`. The body counts against the limit until `use` has finished.
-   * @param timeoutMs 0 for no limit
    * @throws ApiError 400, 408, 413, 415 or 503
    */
-  async with<T>(response: ServerResponse, timeoutMs: number, use: (body: Buffer) => Promise<T>): Promise<T> {
+  async with<T>(response: ServerResponse, client: HttpClient, use: (body: Buffer) => Promise<T>): Promise<T> {
     const { headers } = response.req;
     if (/gzip|deflate|compress|br|zstd/i.test(headers['content-encoding'] ?? '')) {
       throw new ApiError(415, 'bad_request', 'Content-Encoding: expected a body without compression');
@@ -36,7 +36,7 @@ export class RequestBodies {
     let length = 0;
     try {
       if (headers.expect !== undefined) response.writeContinue();
-      await receive(response.req, timeoutMs, (chunk) => {
+      await receive(response.req, client, (chunk) => {
         if (length + chunk.length > buffer.length) buffer = this.grow(buffer, length + chunk.length);
         length += chunk.copy(buffer, length);
       });
@@ -69,10 +69,11 @@ function counted(bytes: number): number {
 }
 
 /** After an error, the rest of the body is discarded. The connection stays open for the response. */
-function receive(request: IncomingMessage, timeoutMs: number, onChunk: (chunk: Buffer) => void): Promise<void> {
+function receive(request: IncomingMessage, client: HttpClient, onChunk: (chunk: Buffer) => void): Promise<void> {
+  const timeoutMs = client.options.requestMs;
   return new Promise((resolve, reject) => {
     const end = (error: unknown): void => {
-      clearTimeout(timer);
+      timer?.cancel();
       stopWaiting();
       request.off('data', onData);
       if (error === null) resolve();
@@ -86,7 +87,7 @@ function receive(request: IncomingMessage, timeoutMs: number, onChunk: (chunk: B
       }
     };
     const onTimeout = (): void => end(new ApiError(408, 'timeout', `expected the whole body within ${timeoutMs} ms`));
-    const timer = timeoutMs === 0 ? undefined : setTimeout(onTimeout, timeoutMs);
+    const timer = timeoutMs === 0 ? null : client.timers.after(timeoutMs, onTimeout);
     const stopWaiting = finished(request, (error) => end(error ? badRequest('the body is incomplete') : null));
     request.on('data', onData);
   });

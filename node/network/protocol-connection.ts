@@ -5,6 +5,7 @@
  *   new --> connecting --> running --> ended        (an error ends it in any state)
  */
 
+import { dueMs } from '../../proto/base/clock.ts';
 import { every, type TimerHandle } from '../base/timers.ts';
 import { ConnectionCounters } from '../broker/front-end/front-end.ts';
 import type { PendingHandshake } from './accept/handshakes.ts';
@@ -126,7 +127,7 @@ export abstract class ProtocolConnection implements InputOwner, OutboxOwner, Pen
     this.node.handshakes.end(this);
     this.timer?.cancel();
     this.timer = null;
-    if (silentMsMax > 0) this.watchSilence(silentMsMax, 0);
+    if (silentMsMax > 0) this.watchSilence(silentMsMax, silentMsMax);
   }
 
   /** Sends heartbeats while there is no other output, so that no silence lasts longer than `intervalMs`. */
@@ -148,14 +149,17 @@ export abstract class ProtocolConnection implements InputOwner, OutboxOwner, Pen
   }
 
   /** Checks that the client sends input in time. The time does not count while the broker has paused the socket. */
-  private watchSilence(silentMsMax: number, silentMs: number): void {
-    if (silentMs >= silentMsMax) {
+  private watchSilence(silentMsMax: number, leftMs: number): void {
+    if (leftMs <= 0) {
       this.onSilence();
       return;
     }
-    this.setTimer(Math.ceil(silentMsMax - silentMs), () => {
+    this.setTimer(Math.ceil(leftMs), () => {
+      const { clock } = this.node.broker;
       const isHeldBack = this.input.isSocketPaused && this.outbox.isAnswerFlowOpen;
-      this.watchSilence(silentMsMax, isHeldBack ? 0 : this.node.broker.clock.monotonicMs() - this.input.receivedAtMs);
+      const nowMs = clock.monotonicMs();
+      const sinceMs = isHeldBack ? nowMs : this.input.receivedAtMs;
+      this.watchSilence(silentMsMax, dueMs(clock, sinceMs, silentMsMax) - nowMs);
     });
   }
 

@@ -1,7 +1,7 @@
 /** Creates what the connections of all protocols share. */
 import { ownDescriptorLimits } from '../../cluster/transport/peer/descriptors.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
-import { SystemTimers } from '../base/timers.ts';
+import { ClientTimers } from '../base/timers.ts';
 import { warrenVersion } from '../base/version.ts';
 import { inCategory } from '../logging/category.ts';
 import { ConnectionRoom } from '../network/accept/connection-room.ts';
@@ -21,7 +21,7 @@ export function contextOf(parts: ContextParts, watch: RoomWatch): FrontEndContex
   const { broker, log, unfinished } = parts;
   const { values } = parts.config;
   const { view } = parts.metadata;
-  const timers = new SystemTimers();
+  const timers = new ClientTimers(broker.clock);
   const buffers = new BufferPool(timers);
   broker.caches.keep(buffers, 0); // the pool has its own limits
   const handshakes = new Handshakes(HANDSHAKES_MAX, (max) => {

@@ -1,6 +1,7 @@
 /** The steps of a start that create the core of a node. `node.ts` has their order. */
 import { randomBytes } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { PAUSES_TICK_MS } from '../../cluster/time/pauses.ts';
 import { RunningTime, TIME_TICK_MS } from '../../cluster/time/running-time.ts';
 import { CacheBudget } from '../../proto/base/cache-budget.ts';
 import { errorText } from '../../proto/base/error-text.ts';
@@ -64,6 +65,9 @@ export async function openData(options: DataOptions, stops: Stops) {
   if (adminEndpoint !== null) adminEndpoint.nodeName = name;
   const time = stops.own(new RunningTime(clock, stores.timeNotes));
   stops.add(referencedTimers.every(TIME_TICK_MS, () => time.tick()));
+  const { pauses } = time.sharedClock;
+  pauses.tick();
+  stops.add(referencedTimers.every(PAUSES_TICK_MS, () => pauses.tick()));
   return { turn, warnings, tls, stores, name, nodeId: stores.nodeId, incarnation: stores.incarnation, time };
 }
 

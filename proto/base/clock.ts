@@ -7,6 +7,20 @@ export interface Clock {
   monotonicMs(): number;
   /** Unix time in whole milliseconds, which may jump. For timestamps and logins; never delete a message by it. */
   wallMs(): number;
+  /** Returns for how long the process has not run since this monotonic time. Only the clock of a node has it. */
+  pausedMsSince?(monotonicMs: number): number;
+}
+
+/**
+ * Returns the monotonic time at which a client has had `limitMs` since `sinceMs`. Pauses of the process do not count, so
+ * the result can grow. Ask again when that time has come.
+ */
+export function dueMs(clock: Pick<Clock, 'pausedMsSince'>, sinceMs: number, limitMs: number): number {
+  return sinceMs + limitMs + pausedMs(clock, sinceMs);
+}
+
+export function pausedMs(clock: Pick<Clock, 'pausedMsSince'>, sinceMs: number): number {
+  return clock.pausedMsSince?.(sinceMs) ?? 0;
 }
 
 /** The time that decides when messages expire: by their TTL or expiry interval, or by the age limit of a stream. */

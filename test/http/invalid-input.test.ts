@@ -75,8 +75,10 @@ test('the connection can be used again after a refused body', async (t) => {
 });
 
 test('a body that arrives too slowly is refused', async (t) => {
-  const { send } = await startServer(t, { requestMs: 20 });
-  await (await send(`${put('content-length: 9')}{`)).receives(/ 408 .*within 20 ms/s);
+  const { send, timers } = await startServer(t, { requestMs: 20 });
+  const client = await (await send(put('content-length: 9', 'expect: 100-continue'))).receives(/100 Continue/);
+  timers.advance(20);
+  await client.receives(/ 408 .*within 20 ms/s);
 });
 
 test('during a large upload, other large bodies are refused and small ones are accepted', async (t) => {

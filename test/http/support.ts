@@ -1,4 +1,5 @@
 /** The HTTP server with routes of the test, fake timers for its connections, and a client that sends raw bytes. */
+
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import type { TestContext } from 'node:test';
@@ -10,6 +11,7 @@ import { HttpListener } from '../../node/http/http-listener.ts';
 import { createRequestHandler } from '../../node/http/http-server.ts';
 import { MissingCredentials } from '../../node/http/login.ts';
 import { json, NOBODY, type Route } from '../../node/http/route.ts';
+import { SystemClock } from '../../proto/base/clock.ts';
 import { FakeTimers } from '../amqp091/support/fakes.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
 
@@ -47,6 +49,7 @@ export async function startServer(
   });
   const timers = new FakeTimers();
   const listener = new HttpListener({
+    clock: new SystemClock(),
     handler,
     timers,
     options: { ...defaultHttpOptions, ...options },

@@ -13,18 +13,26 @@ const SILENT_CHECKS_MAX = 2;
 
 /** Starts the heartbeats at the negotiated interval, which must not be 0. */
 export function startHeartbeats(connection: Connection): TimerHandle {
-  const { outbox, counters, heartbeatSeconds } = connection;
+  const { outbox, counters, heartbeatSeconds, timers } = connection;
   let { writtenBytes } = outbox;
   let receivedBytes = -1;
-  let halfIntervals = 0;
   let silentChecks = 0;
-  return every(connection.timers, heartbeatSeconds * 500, () => {
+  const sending = every(timers, heartbeatSeconds * 500, () => {
     if (outbox.writtenBytes === writtenBytes) connection.sendHeartbeat();
     writtenBytes = outbox.writtenBytes;
-    if (++halfIntervals % 2 !== 0) return; // input is checked once per interval
+  });
+  const check = (): void => {
+    checking = timers.after(heartbeatSeconds * 1000, check);
     silentChecks = counters.receivedBytes === receivedBytes && connection.isReading ? silentChecks + 1 : 0;
     receivedBytes = counters.receivedBytes;
     if (silentChecks >= SILENT_CHECKS_MAX)
       connection.drop(`missed heartbeats from client, timeout: ${heartbeatSeconds} s`);
-  });
+  };
+  let checking = timers.after(heartbeatSeconds * 1000, check);
+  return {
+    cancel() {
+      sending.cancel();
+      checking.cancel();
+    },
+  };
 }

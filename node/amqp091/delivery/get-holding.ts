@@ -2,7 +2,7 @@
  * The holder of the unsettled messages that a channel took from one queue with basic.get. It exists only while there
  * are such messages. It watches their ack timeout, which the queue does only for consumers.
  */
-import type { Clock } from '../../../proto/base/clock.ts';
+import { type Clock, dueMs } from '../../../proto/base/clock.ts';
 import type { TimerHandle, Timers } from '../../base/timers.ts';
 import type { HolderId, Queue, ReleaseCause } from '../../broker/queue/queue.ts';
 import type { Holding } from './holding.ts';
@@ -22,8 +22,8 @@ export class GetHolding implements Holding {
   private readonly timeoutMs: number;
   private readonly clock: Clock;
   private readonly timers: Timers;
-  /** The deadlines of the deliveries by position, oldest first. Null without a timeout. */
-  private readonly deadlines: Map<number, number> | null;
+  /** The times of the deliveries by position, oldest first. Null without a timeout. */
+  private readonly deliveredAtMs: Map<number, number> | null;
   private timer: TimerHandle | null = null;
 
   constructor(owner: GetHoldingOwner, queue: Queue, holder: HolderId, timeoutMs: number, clock: Clock, timers: Timers) {
@@ -33,23 +33,24 @@ export class GetHolding implements Holding {
     this.timeoutMs = timeoutMs;
     this.clock = clock;
     this.timers = timers;
-    this.deadlines = timeoutMs === 0 ? null : new Map();
+    this.deliveredAtMs = timeoutMs === 0 ? null : new Map();
     if (timeoutMs > 0) this.checkIn(timeoutMs);
   }
 
   add(position: number): void {
     this.unsettledCount++;
-    this.deadlines?.set(position, this.clock.monotonicMs() + this.timeoutMs);
+    this.deliveredAtMs?.set(position, this.clock.monotonicMs());
   }
 
   onSettled(position: number): void {
-    this.deadlines?.delete(position);
+    this.deliveredAtMs?.delete(position);
   }
 
   checkIn(delayMs: number): void {
     this.timer = this.timers.after(Math.ceil(delayMs), () => {
-      const [deadlineMs] = this.deadlines!.values();
-      const leftMs = deadlineMs === undefined ? this.timeoutMs : deadlineMs - this.clock.monotonicMs();
+      const nowMs = this.clock.monotonicMs();
+      const [oldestMs = nowMs] = this.deliveredAtMs!.values();
+      const leftMs = dueMs(this.clock, oldestMs, this.timeoutMs) - nowMs;
       if (leftMs > 0) this.checkIn(leftMs);
       else this.owner.onGetTimeout(this, this.timeoutMs);
     });

@@ -12,6 +12,7 @@
 
 import type { FeatureName } from '../../../cluster/metadata/features.ts';
 import { SILENCE_MS_MAX } from '../../../cluster/replication/silence.ts';
+import { dueMs } from '../../../proto/base/clock.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import {
@@ -61,6 +62,8 @@ export interface LeaderSidePeerContext {
   onReply(message: Message): void;
   readonly deadlines: Deadlines;
   monotonicMs(): number;
+  /** See `Clock`. */
+  pausedMsSince?(monotonicMs: number): number;
   hasFeature(name: FeatureName): boolean;
 }
 
@@ -79,6 +82,7 @@ export class LeaderSidePeer implements QueueRequestHandler, HoldingNode, Publish
   private readonly holders = new LeaderSideHolders(this);
   private readonly settles = new Map<number, SettleAnswers>();
   private isKeeping: boolean;
+  private detachedAtMs = 0;
   private lastReply = 0;
   private knownPublisherId = 0;
   private asker = new LinkAsker(this);
@@ -130,7 +134,8 @@ export class LeaderSidePeer implements QueueRequestHandler, HoldingNode, Publish
       holder.updateFlow();
     }
     const context = this.context();
-    context?.deadlines.set(this, context.monotonicMs() + SILENCE_MS_MAX);
+    this.detachedAtMs = context?.monotonicMs() ?? 0;
+    context?.deadlines.set(this, this.detachedAtMs + SILENCE_MS_MAX);
   }
 
   /** Requeues all messages of the node's clients, because the node has died or restarted. */
@@ -158,8 +163,11 @@ export class LeaderSidePeer implements QueueRequestHandler, HoldingNode, Publish
   }
 
   /** Ends the grace period. Sequence numbers are kept, because the node may still repeat publishes. */
-  advance(): void {
-    this.holders.dropAll();
+  advance(nowMs: number): void {
+    const context = this.context()!;
+    const untilMs = dueMs(context, this.detachedAtMs, SILENCE_MS_MAX);
+    if (nowMs < untilMs) context.deadlines.set(this, untilMs);
+    else this.holders.dropAll();
   }
 
   /** Pauses or resumes all consumers, according to the room on the link. */

@@ -2,6 +2,7 @@
  * Sends the requests of a StreamClient to the leader, and repeats them while the leadership moves. Each request follows
  * everything that this node's clients have published or stored before. Fetches go to this node's replica if possible.
  */
+import { dueMs } from '../../../proto/base/clock.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { DeadlineItem } from '../base/deadlines.ts';
 import { notFound } from '../base/names.ts';
@@ -87,8 +88,9 @@ export class LeaderCalls implements DeadlineItem {
   ): Promise<QueueReply> {
     const { owner, context } = this;
     const { name, vhost } = owner.upstream.definition;
-    let untilMs = isLimited ? context.clock.monotonicMs() + MOVING_MS_MAX : Infinity;
-    const latestMs = untilMs + UNREACHABLE_MS_MAX;
+    const { clock } = context;
+    let sinceMs = isLimited ? clock.monotonicMs() : Infinity;
+    const latestMs = sinceMs + UNREACHABLE_MS_MAX;
     return new Promise((resolve, reject) => {
       const attempt = (): void => {
         if (!this.open.has(sink)) return;
@@ -98,10 +100,9 @@ export class LeaderCalls implements DeadlineItem {
       };
       const sink: QueueReplySink = {
         onQueueReply: (_queue, _token, reply) => {
-          if (isLimited && owner.upstream.isUnreachable === true) {
-            untilMs = Math.min(latestMs, context.clock.monotonicMs() + MOVING_MS_MAX);
-          }
-          if (reply.type === 'moved' && context.clock.monotonicMs() < untilMs) return this.retry(attempt);
+          if (isLimited && owner.upstream.isUnreachable === true) sinceMs = Math.min(latestMs, clock.monotonicMs());
+          if (reply.type === 'moved' && clock.monotonicMs() < dueMs(clock, sinceMs, MOVING_MS_MAX))
+            return this.retry(attempt);
           this.open.delete(sink);
           if (reply.type === 'moved') reject(new Refusal('unavailable', `stream '${name}' has no leader`));
           else if (reply.type === 'gone') reject(notFound('queue', name, vhost));

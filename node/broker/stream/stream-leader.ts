@@ -4,8 +4,10 @@
  *
  * Until the content is recovered, all calls wait in their order. There is one object per epoch.
  */
+
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { CommitListener } from '../../../cluster/replicas/leaderships.ts';
+import { dueMs } from '../../../proto/base/clock.ts';
 import { queueText, resourceText } from '../../../proto/base/resource-text.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
@@ -59,8 +61,8 @@ interface Ask {
   readonly sink: QueueReplySink;
   readonly token: number;
   readonly holder: HolderId;
-  /** After this time, the request is refused. */
-  readonly untilMs: number;
+  /** The request is refused `QUESTION_MS_MAX` after this time. Infinity if it has no limit. */
+  readonly sinceMs: number;
 }
 
 export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
@@ -138,7 +140,8 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
     this.readers.groups.advance(nowMs, () => this.awaited.size === 0 && this.readers.haveAllReported);
     for (const ask of this.asks) {
       if (ask.sink.isAway === true) this.forget(ask);
-      else if (nowMs >= ask.untilMs) this.refuse(ask, new Refusal('unavailable', `${this.name} commits nothing`));
+      else if (nowMs >= dueMs(this.context.clock, ask.sinceMs, QUESTION_MS_MAX))
+        this.refuse(ask, new Refusal('unavailable', `${this.name} commits nothing`));
     }
     if (this.isBusy) return;
     if (this.isOpen) this.checkpoint();
@@ -271,7 +274,7 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
       sink,
       token,
       holder,
-      untilMs: isLimited ? this.context.clock.monotonicMs() + QUESTION_MS_MAX : Infinity,
+      sinceMs: isLimited ? this.context.clock.monotonicMs() : Infinity,
     };
     this.asks.add(ask);
     if (this.end !== null) this.reply(ask, { type: this.end });
@@ -304,7 +307,7 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
 
   ask(holder: HolderId, question: StreamQuestion, sink: QueueReplySink, token: number): void {
     if (question.topic === 'turn' || question.topic === 'lease') {
-      this.askGroups({ sink, token, holder, untilMs: Infinity }, question);
+      this.askGroups({ sink, token, holder, sinceMs: Infinity }, question);
       return;
     }
     this.begin(sink, token, holder, question.topic !== 'fetch', (ask) => {

@@ -5,6 +5,7 @@
  * disconnected after the handshake time-out (behaviour 8).
  */
 
+import { dueMs } from '../../../proto/base/clock.ts';
 import type { TimerHandle } from '../../base/timers.ts';
 import type { ClientSocket, SocketListener } from '../client-socket.ts';
 import type { FrontEndContext } from '../front-end-context.ts';
@@ -94,8 +95,8 @@ export class FirstBytes implements SocketListener, PendingHandshake {
 
   private handOver(protocol: Protocol, header: Buffer): void {
     const { broker, settings } = this.context;
-    const usedMs = broker.clock.monotonicMs() - this.startedAtMs;
-    const leftMs = Math.max(0, settings.handshakeTimeoutMs - usedMs);
+    const untilMs = dueMs(broker.clock, this.startedAtMs, settings.handshakeTimeoutMs);
+    const leftMs = Math.max(0, untilMs - broker.clock.monotonicMs());
     protocol.serve(this.socket, header, this.bytes.subarray(PROTOCOL_HEADER_BYTES), leftMs);
   }
 

@@ -4,8 +4,10 @@
  * The TLS server of Node.js does not listen here: it gets the connections from the listener. Its events contain only
  * the TLS socket, so the accepted connection is looked up by its addresses.
  */
+
 import type { Socket } from 'node:net';
 import { createServer } from 'node:tls';
+import { TIMEOUT_MS_MAX } from '../../base/timers.ts';
 import type { AcceptContext, Accepted, Acceptor, ListenerTls } from './acceptor.ts';
 import { PendingSocket } from './pending-socket.ts';
 
@@ -23,7 +25,8 @@ const hints: readonly (readonly [reason: RegExp, hint: string])[] = [
 export function tlsAcceptor(tls: ListenerTls, context: AcceptContext, next: Acceptor): Acceptor {
   const { certificates, handshakeTimeoutMs } = tls;
   const handshakes = new Map<string, PendingSocket>();
-  const server = createServer({ ...certificates.serverOptions(), handshakeTimeout: handshakeTimeoutMs });
+  // `PendingSocket` has the time limit. That of Node.js would count the pauses of this process.
+  const server = createServer({ ...certificates.serverOptions(), handshakeTimeout: TIMEOUT_MS_MAX });
   certificates.keepCurrent(server);
   const logFailure = ({ ends }: Accepted, reason: string): void =>
     context.log.warning(`${ends.peerHost}:${ends.peerPort}: TLS handshake failed: ${reason}`);

@@ -87,7 +87,10 @@ export class WebSocketAcceptor {
     }
     this.webSockets.handleUpgrade(request, socket, head, (webSocket) => {
       pending.finish();
-      this.serve(new WebSocketClient(webSocket, pending.accepted, tls, this.endpoint, request.headers.authorization));
+      const { authorization } = request.headers;
+      this.serve(
+        new WebSocketClient(webSocket, pending.accepted, tls, this.endpoint, authorization, this.context.timers),
+      );
     });
   }
 

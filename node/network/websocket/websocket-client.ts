@@ -7,6 +7,7 @@
 import type { Socket } from 'node:net';
 import type { WebSocket } from 'ws';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
+import type { TimerHandle, Timers } from '../../base/timers.ts';
 import type { Accepted } from '../accept/acceptor.ts';
 import { type ClientSocket, type SocketListener, SocketTransport } from '../client-socket.ts';
 import type { TlsSession } from '../tls/tls-session.ts';
@@ -20,6 +21,8 @@ const FRAMING_BYTES_MAX = 4096;
 const CONTROL_HEADER_BYTES = 6;
 /** Maximum input that is read while waiting for the client's close frame. */
 const CLOSING_BYTES_MAX = 64 * 1024;
+/** Checks for traffic within one idle time-out. The timer of the socket would count the pauses of this process. */
+const IDLE_CHECKS = 8;
 
 export class WebSocketClient extends SocketTransport implements ClientSocket {
   readonly isWebSocket = true;
@@ -48,6 +51,7 @@ export class WebSocketClient extends SocketTransport implements ClientSocket {
     tls: TlsSession | null,
     endpoint: WebSocketEndpoint,
     authorization: string | undefined,
+    timers: Timers,
   ) {
     super(ends, tls);
     this.webSocket = webSocket;
@@ -56,7 +60,8 @@ export class WebSocketClient extends SocketTransport implements ClientSocket {
     this.authorization = authorization;
     this.acceptsText = endpoint.acceptsText;
     this.allowedBytes = endpoint.loginBytesMax + FRAMING_BYTES_MAX;
-    this.attach(endpoint);
+    this.attach();
+    this.closeWhenIdle(endpoint, timers);
   }
 
   listen(listener: SocketListener): void {
@@ -125,7 +130,7 @@ export class WebSocketClient extends SocketTransport implements ClientSocket {
     }
   }
 
-  private attach({ idleMs, prefix }: WebSocketEndpoint): void {
+  private attach(): void {
     const { webSocket, socket } = this;
     // These two listeners run before and after `ws` has parsed the chunk.
     socket.prependListener('data', (chunk: Buffer) => {
@@ -148,15 +153,26 @@ export class WebSocketClient extends SocketTransport implements ClientSocket {
       this.leave();
       this.listener?.onClosed(this.cause);
     });
+  }
+
+  /** Closes the WebSocket when it has had no traffic for the idle time-out of its endpoint. */
+  private closeWhenIdle({ idleMs, prefix }: WebSocketEndpoint, timers: Timers): void {
     if (idleMs === null) return;
-    socket.setTimeout(idleMs).on('timeout', () => {
-      if (this.isPaused) {
-        socket.setTimeout(idleMs);
-        return;
-      }
-      this.cause = `no traffic for ${idleMs} ms (${prefix}.ws_opts.idle_timeout)`;
-      this.destroy();
-    });
+    const { socket } = this;
+    let timer: TimerHandle;
+    const watch = (idleChecks: number): void => {
+      const bytes = socket.bytesRead + socket.bytesWritten;
+      timer = timers.after(Math.ceil(idleMs / IDLE_CHECKS), () => {
+        if (this.isPaused || socket.bytesRead + socket.bytesWritten !== bytes) watch(0);
+        else if (idleChecks + 1 < IDLE_CHECKS) watch(idleChecks + 1);
+        else {
+          this.cause = `no traffic for ${idleMs} ms (${prefix}.ws_opts.idle_timeout)`;
+          this.destroy();
+        }
+      });
+    };
+    watch(0);
+    this.webSocket.once('close', () => timer.cancel());
   }
 
   private onMessage(data: Buffer, isBinary: boolean): void {

@@ -4,6 +4,7 @@
  *
  * The queue is paused while the response is more than `UNSENT_BYTES_MAX` behind. Sent messages are not kept in memory.
  */
+import { dueMs } from '../../../proto/base/clock.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { TimerHandle } from '../../base/timers.ts';
@@ -31,8 +32,8 @@ interface Lease {
   readonly epoch: number;
   readonly position: number;
   readonly number: number;
-  /** Monotonic time. */
-  readonly untilMs: number;
+  /** The monotonic time of the delivery. */
+  readonly sinceMs: number;
   isSent: boolean;
 }
 
@@ -109,8 +110,8 @@ export class HttpConsumer extends QueueSubscription {
   ): void {
     if (this.state === 'released') return;
     const { channelCounters: counters, session, terms } = this;
-    const untilMs = this.context.broker.clock.monotonicMs() + terms.ackTimeoutMs;
-    const lease = { epoch, position, number: ++counters.deliver, untilMs, isSent: false };
+    const sinceMs = this.context.broker.clock.monotonicMs();
+    const lease = { epoch, position, number: ++counters.deliver, sinceMs, isSent: false };
     if (isRedelivered) counters.redeliver++;
     if (session.isTraced) session.traceDelivery(CHANNEL_NUMBER, this.queue.definition.name, message, isRedelivered);
     // A leader that has restarted can redeliver a message that still has a lease.
@@ -189,7 +190,8 @@ export class HttpConsumer extends QueueSubscription {
   private expire(): void {
     const { timers, broker } = this.context;
     const nowMs = broker.clock.monotonicMs();
-    const expired = [...this.leases.values()].filter(({ untilMs }) => untilMs <= nowMs);
+    const leftMsOf = ({ sinceMs }: Lease): number => dueMs(broker.clock, sinceMs, this.terms.ackTimeoutMs) - nowMs;
+    const expired = [...this.leases.values()].filter((lease) => leftMsOf(lease) <= 0);
     if (expired.some(({ isSent }) => !isSent)) {
       const text = `the client did not read a message within ${this.terms.ackTimeoutMs} ms (ack_timeout)`;
       this.close(new Refusal('unavailable', text));
@@ -197,6 +199,6 @@ export class HttpConsumer extends QueueSubscription {
     }
     for (const lease of expired) this.endLease(lease, SettleOutcome.requeue);
     const [oldest] = this.leases.values();
-    this.timer = oldest === undefined ? null : timers.after(Math.ceil(oldest.untilMs - nowMs), () => this.expire());
+    this.timer = oldest === undefined ? null : timers.after(Math.ceil(leftMsOf(oldest)), () => this.expire());
   }
 }

@@ -1,7 +1,7 @@
 /** Consuming through the management API, by long polls and server-sent events. */
 
 import { OnDemand } from '../../base/on-demand.ts';
-import { SystemTimers } from '../../base/timers.ts';
+import { ClientTimers } from '../../base/timers.ts';
 import type { BuiltIn } from '../../plugin-host/built-in.ts';
 import { QUESTION_SUBJECT } from './context.ts';
 import { httpConsumeSettings, settings } from './settings.ts';
@@ -12,7 +12,8 @@ export const httpConsume: BuiltIn = {
   serve({ config, log, nodeId, metadata: { view }, questions, broker, frontEnds }, host) {
     const isListening = (): boolean => frontEnds.isListening;
     const values = { ...config.values, ...config.read(httpConsumeSettings) };
-    const context = { nodeId, values, broker, view, questions, timers: new SystemTimers(), log, isListening };
+    const timers = new ClientTimers(broker.clock);
+    const context = { nodeId, values, broker, view, questions, timers, log, isListening };
     const consumers = new OnDemand(async () => new (await import('./service.ts')).HttpConsumers(context));
     // Serve the questions from the start: after a restart, other nodes ask about the tokens of the previous process.
     questions?.serveAbout(QUESTION_SUBJECT, async (question) =>

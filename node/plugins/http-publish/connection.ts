@@ -4,8 +4,10 @@
  *
  * Without a session, it counts as a pending handshake and is closed after one answer.
  */
+
 import { type OutgoingHttpHeaders, STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
+import { dueMs } from '../../../proto/base/clock.ts';
 import { whenDecided } from '../../access/access.ts';
 import { Refusal } from '../../broker/base/refusal.ts';
 import type { Accepted } from '../../network/accept/acceptor.ts';
@@ -38,7 +40,8 @@ export class HttpConnection implements PendingHandshake, UnfinishedOwner {
   private readonly waiting: Call[] = [];
   private lastTarget: Target | null = null;
   /** Monotonic time. */
-  private deadlineMs = 0;
+  private limitSinceMs = 0;
+  private limitMs = 0;
   /** No further request is served. */
   private isClosing = false;
   /** The byte counts of the socket that were already added to the counters of a client. */
@@ -218,7 +221,7 @@ export class HttpConnection implements PendingHandshake, UnfinishedOwner {
 
   /** Enforces the deadline. */
   advance(nowMs: number): void {
-    if (nowMs < this.deadlineMs) return;
+    if (nowMs < dueMs(this.context.node.broker.clock, this.limitSinceMs, this.limitMs)) return;
     if (this.current === null) this.giveUp();
     else this.refuseAndClose(this.current.timeOutRefusal());
   }
@@ -239,7 +242,8 @@ export class HttpConnection implements PendingHandshake, UnfinishedOwner {
   }
 
   private setDeadline(afterMs: number): void {
-    this.deadlineMs = this.context.node.broker.clock.monotonicMs() + afterMs;
+    this.limitSinceMs = this.context.node.broker.clock.monotonicMs();
+    this.limitMs = afterMs;
   }
 }
 

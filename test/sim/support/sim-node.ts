@@ -5,6 +5,7 @@
  * All actions of a process use `post`. A killed process does nothing more, and a paused one continues later.
  */
 
+import { PAUSES_TICK_MS } from '../../../cluster/time/pauses.ts';
 import { RunningTime, TIME_TICK_MS } from '../../../cluster/time/running-time.ts';
 import { RelayedLinks } from '../../../cluster/transport/relay/relayed-links.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
@@ -124,6 +125,11 @@ export class SimNode {
     };
     const time = new RunningTime(clock, { last: disk.timeNote, save });
     this.every(TIME_TICK_MS, () => time.tick(), life);
+    const watchPauses = (): void => {
+      time.sharedClock.pauses.tick();
+      this.post(PAUSES_TICK_MS, watchPauses, life);
+    };
+    watchPauses();
     this.parts = makeParts({
       machine: this,
       nodeId: this.nodeId,

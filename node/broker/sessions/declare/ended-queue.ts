@@ -3,6 +3,7 @@
  * has lost its last consumer, a queue has expired, or an exclusive queue has lost its connection. This file asks the
  * queue's leader, which delays its answer until such a deletion is complete.
  */
+import { dueMs } from '../../../../proto/base/clock.ts';
 import type { DeadlineItem } from '../../base/deadlines.ts';
 import type { Queue, QueueReply, QueueReplySink } from '../../queue/queue.ts';
 import type { SessionContext } from '../session-context.ts';
@@ -13,14 +14,16 @@ const PAUSE_MS = 50;
 
 /** Returns true once `queue` is deleted. Returns false, usually at once, if it is not being deleted. */
 export async function isBeingDeleted(context: SessionContext, queue: Queue): Promise<boolean> {
-  const untilMs = context.clock.monotonicMs() + WAIT_MS_MAX;
+  const sinceMs = context.clock.monotonicMs();
+  const untilMs = (): number => dueMs(context.clock, sinceMs, WAIT_MS_MAX);
   while (context.topology.queuesById.has(queue.id)) {
-    const answer = await ask(context, queue, untilMs);
+    const answer = await ask(context, queue, untilMs());
     if (answer === 'gone') return true;
     // Retry if the node of an exclusive queue does not answer. That node may be dead, which also ends the connection
     // that owns the queue.
-    const isUnknown = answer === 'moved' || answer === 'refused';
-    if (!isUnknown || !queue.definition.isExclusive || context.clock.monotonicMs() >= untilMs) return false;
+    const isUnknown =
+      answer === 'late' || ((answer === 'moved' || answer === 'refused') && queue.definition.isExclusive);
+    if (!isUnknown || context.clock.monotonicMs() >= untilMs()) return false;
     await ask(context, null, context.clock.monotonicMs() + PAUSE_MS);
   }
   return true;

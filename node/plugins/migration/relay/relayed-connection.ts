@@ -294,10 +294,8 @@ export class RelayedConnection implements ClientConnection {
     onEnded();
   }
 
-  /** The sockets are read once more before `run`, because a busy node may not have read them during the delay. */
   private setTimer(delayMs: number, run: () => void): void {
-    const timer = this.parts.node.timers.after(delayMs, () => setImmediate(() => this.timer === timer && run()));
     this.timer?.cancel();
-    this.timer = timer;
+    this.timer = this.parts.node.timers.after(delayMs, run);
   }
 }

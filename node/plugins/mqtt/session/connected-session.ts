@@ -138,8 +138,7 @@ export class ConnectedSession {
     await this.checkHolder();
     let previous = services.offline.read(claim.key);
     const queues = queuesOf(services, request);
-    // The time of the node that wrote the record may be slightly ahead.
-    const nowMs = Math.max(services.time.nowMs(), previous?.disconnectedAtMs ?? 0);
+    const nowMs = previous === null ? 0 : services.offline.timeOf(previous);
     // Durable queues without a record come from imported definitions.
     const exists = previous === null ? queues.some((queue) => queue.isDurable) : endsAtMs(previous) > nowMs;
     this.isPresent = exists && !request.isCleanStart;

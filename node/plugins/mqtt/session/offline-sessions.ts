@@ -11,6 +11,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type MqttSessionRecord, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { isOnlySilent } from '../../../../cluster/metadata/state.ts';
+import { pausedMs } from '../../../../proto/base/clock.ts';
 import { BrokerClock } from '../../../base/broker-clock.ts';
 import { DeadlineHeap, type DeadlineItem } from '../../../broker/base/deadlines.ts';
 import { Refusal } from '../../../broker/base/refusal.ts';
@@ -33,11 +34,13 @@ export class OfflineSessions {
   private readonly due = new Set<string>();
   /** Changed records that the metadata has not accepted yet. */
   private readonly unsaved = new Map<string, MqttSessionRecord>();
+  private readonly startedAtMs: number;
   private updates = 0;
 
   constructor(context: SessionsContext, locks: Locks) {
     this.context = context;
     this.locks = locks;
+    this.startedAtMs = context.time.nowMs();
     this.timer = new BrokerClock(context.broker.clock);
     this.heap = new DeadlineHeap(this.timer.wake);
   }
@@ -60,6 +63,19 @@ export class OfflineSessions {
     const { nodeId, incarnation, time } = this.context;
     const owner = { nodeId, incarnation, connectionId: null };
     return { ...record, version: stored.version, owner, disconnectedAtMs: record.disconnectedAtMs ?? time.nowMs() };
+  }
+
+  /**
+   * Returns the time with which to compare the deadlines of a record. It advances only while the client can connect: not
+   * during a pause of this process. The earlier runs of this node are unknown, so a start begins the intervals again.
+   */
+  timeOf({ disconnectedAtMs }: MqttSessionRecord): number {
+    const { time, broker } = this.context;
+    const nowMs = time.nowMs();
+    const sinceMs = disconnectedAtMs ?? nowMs;
+    // The time of the node that wrote the record may be slightly ahead.
+    const passedMs = Math.max(0, nowMs - Math.max(sinceMs, this.startedAtMs));
+    return sinceMs + passedMs - Math.floor(pausedMs(broker.clock, broker.clock.monotonicMs() - passedMs));
   }
 
   /** Makes `read` return a record that the metadata has not accepted, until `put` succeeds. */
@@ -96,7 +112,7 @@ export class OfflineSessions {
    * @throws Refusal
    */
   async save(key: string, record: MqttSessionRecord): Promise<void> {
-    const nowMs = this.context.time.nowMs();
+    const nowMs = this.timeOf(record);
     this.keep(key, record);
     const rest = dueAtMs(record) <= nowMs ? await this.publishWill(key, record) : record;
     if (rest === null) return;
@@ -141,7 +157,7 @@ export class OfflineSessions {
 
   /** Returns the time until this node must update a record that none of its connections uses. */
   private delayMsOf(key: string): number {
-    const { metadata, nodeId, time } = this.context;
+    const { metadata, nodeId } = this.context;
     const stored = metadata.view.get('mqttSessions', key);
     if (stored === null) return Infinity;
     if (metadata.view.get('nodes', nodeId)?.isUp === false) return Infinity;
@@ -151,7 +167,7 @@ export class OfflineSessions {
       node?.isUp !== false || (stored.disconnectedAtMs === null && isOnlySilent(metadata.view, node.nodeId));
     const isOwnerAlive = node?.incarnation === stored.owner.incarnation && mayRun;
     if (isOwnerAlive && node.nodeId !== nodeId) return Infinity;
-    return stored.disconnectedAtMs === null || this.unsaved.has(key) ? 0 : dueAtMs(stored) - time.nowMs();
+    return stored.disconnectedAtMs === null || this.unsaved.has(key) ? 0 : dueAtMs(stored) - this.timeOf(stored);
   }
 
   private onDue(key: string): void {
