@@ -11,7 +11,7 @@
 const CAUGHT_UP_MS = 300;
 /**
  * A node that has caught up still considers itself behind for this long, because the other nodes may not have resumed
- * waiting for it.
+ * waiting for it. An answer then waits only for the next heartbeat.
  */
 const CAUGHT_UP_STEADY_MS = 1000;
 /**
@@ -22,7 +22,7 @@ const CATCH_UP_MS_MAX = 2000;
 
 interface Behind {
   readonly resolve: () => void;
-  readonly untilMs: number;
+  readonly sinceMs: number;
 }
 
 export class CatchUp {
@@ -44,14 +44,15 @@ export class CatchUp {
     return wasBehind;
   }
 
-  /** Resolves when `release` finds that this node has caught up, or that the longest delay is over. */
+  /** Resolves when `release` finds that every change before this call is applied, or that the longest delay is over. */
   wait(nowMs: number): Promise<void> {
-    return new Promise((resolve) => this.behind.push({ resolve, untilMs: nowMs + CATCH_UP_MS_MAX }));
+    return new Promise((resolve) => this.behind.push({ resolve, sinceMs: nowMs }));
   }
 
   release(isCaughtUp: boolean, nowMs: number): void {
     if (this.behind.length === 0) return;
-    const isOver = ({ untilMs }: Behind): boolean => isCaughtUp || untilMs <= nowMs;
+    const isOver = ({ sinceMs }: Behind): boolean =>
+      isCaughtUp || sinceMs <= this.caughtUpAtMs || nowMs - sinceMs >= CATCH_UP_MS_MAX;
     for (const { resolve } of this.behind.filter(isOver)) resolve();
     this.behind = this.behind.filter((waiting) => !isOver(waiting));
   }

@@ -494,12 +494,14 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
 
   /**
    * Updates `CatchUp`. If a majority has answered a heartbeat, its sender was still the controller. The index in
-   * that heartbeat therefore covers every entry that was committed before it.
+   * that heartbeat therefore covers every entry that was committed before it, once the controller has committed an
+   * entry of its own term.
    */
   private noteCaughtUp(): void {
     const { lease } = this;
-    const { appliedIndex } = this.driver;
-    for (let i = this.beats.length - 1; i >= 0 && lease !== null; i--) {
+    const { appliedIndex, appliedTerm } = this.driver;
+    if (lease === null || appliedTerm < lease.term) return;
+    for (let i = this.beats.length - 1; i >= 0; i--) {
       const beat = this.beats[i]!;
       if (beat.term !== lease.term || beat.number > lease.number || beat.index > appliedIndex) continue;
       if (this.catchingUp.note(beat.sinceMs, this.clock.monotonicMs())) this.driver.waitForAll();

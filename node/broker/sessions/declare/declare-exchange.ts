@@ -29,7 +29,7 @@ export async function declareExchange(
   const name = withoutLineEnds(request.name);
   if (request.isPassive) {
     checkNotDefaultExchange(name);
-    await context.metadata.catchUp();
+    if (context.topology.vhosts.get(identity.vhost)?.exchanges.has(name) !== true) await context.metadata.catchUp();
     existingExchange(context, identity, name);
     return;
   }

@@ -64,7 +64,8 @@ export async function declareQueue(
 ): Promise<Queue> {
   const name = withoutLineEnds(request.name);
   if (request.isPassive) {
-    await context.metadata.catchUp();
+    // A refusal closes the channel, so it needs current metadata.
+    if (!isAccessible(context, identity, name)) await context.metadata.catchUp();
     await waitForFormerOwner(context, identity, name);
     return passiveQueue(context, identity, name);
   }
@@ -132,6 +133,11 @@ export function queueForDeleting(context: SessionContext, identity: Identity, na
 export function checkOwner(definition: QueueDefinition, identity: Identity): void {
   if (!definition.isExclusive || isOwner(definition, identity)) return;
   throw resourceLocked(definition.name, definition.vhost);
+}
+
+function isAccessible(context: SessionContext, identity: Identity, name: string): boolean {
+  const definition = context.topology.vhosts.get(identity.vhost)?.queues.get(name)?.queue.definition;
+  return definition !== undefined && (!definition.isExclusive || isOwner(definition, identity));
 }
 
 function accessibleQueue(context: SessionContext, identity: Identity, name: string): LiveQueue {
