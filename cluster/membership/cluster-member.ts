@@ -135,6 +135,7 @@ export class ClusterMember {
     this.health.subscribe(() => pace.wake());
     this.liveness = new Liveness(node, metadata, network, clock, turn, options.nodeTimeoutMs, this.health);
     metadata.catchUp = () => this.liveness.catchUp();
+    metadata.hasEnded = (nodeId) => this.hasEnded(nodeId);
     this.membership = new MembershipDriver(node, metadata, network, (nodeId) => this.liveness.appliedIndexOf(nodeId), {
       onRemoved: (text) => this.onRemoved(text),
       isLeaseHeld: () => this.liveness.isLeaseHeld(clock.monotonicMs()),
@@ -229,16 +230,21 @@ export class ClusterMember {
   minority(): Minority | null {
     const { whyNoMajority: reason, mayBeRelinking } = this.metadata;
     if (reason === null) return null;
-    const { node, network } = this.options;
-    const isUnreachable = (nodeId: string): boolean => nodeId !== node.nodeId && network.linkOf(nodeId) === 0;
     const endedIds = [...this.metadata.view.rows('nodes')]
-      .filter(
-        ({ nodeId, hasEnded }) => isUnreachable(nodeId) && (hasEnded === true || this.liveness.isSeenEnded(nodeId)),
-      )
-      .map(({ nodeId }) => nodeId);
+      .map(({ nodeId }) => nodeId)
+      .filter((nodeId) => this.hasEnded(nodeId));
     const voters = this.metadata.status?.membership.voters ?? [];
-    const unreachableIds = voters.filter(isUnreachable);
+    const unreachableIds = voters.filter((nodeId) => this.isUnreachable(nodeId));
     return { reason, endedIds, mayBeRelinking, isCutOff: isCutOff(voters.length, unreachableIds, endedIds) };
+  }
+
+  private isUnreachable(nodeId: string): boolean {
+    return nodeId !== this.options.node.nodeId && this.options.network.linkOf(nodeId) === 0;
+  }
+
+  private hasEnded(nodeId: string): boolean {
+    if (!this.isUnreachable(nodeId)) return false;
+    return this.metadata.view.get('nodes', nodeId)?.hasEnded === true || this.liveness.isSeenEnded(nodeId);
   }
 
   /** Call it after the end of a link, for the node's farewell and for the results of `PortWatch`. */

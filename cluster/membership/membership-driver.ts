@@ -41,8 +41,6 @@ const ASK_TICKS = 10;
 const DEADLINE_TICKS = 600;
 /** Ticks between two notices to a removed node. */
 const NOTICE_TICKS = 10;
-/** Ticks without a majority before a request fails: a link may be about to come up again. */
-const MAJORITY_GRACE_TICKS = 10;
 
 export interface MembershipEvents {
   /** Called when this node is not a member any more, or never was. It must stop. Its disk stays as it is. */
@@ -79,7 +77,6 @@ export class MembershipDriver implements PeerListener, FrameHandler {
   private admitted: (() => void) | null = null;
   private lastNumber = 0;
   private ticks = 0;
-  private minorityTicks = 0;
 
   constructor(
     node: NodeDefinition,
@@ -146,9 +143,8 @@ export class MembershipDriver implements PeerListener, FrameHandler {
   tick(): void {
     this.ticks++;
     const whyNoMajority = this.asking.size === 0 || this.driver.mayBeRelinking ? null : this.driver.whyNoMajority;
-    this.minorityTicks = whyNoMajority === null ? 0 : this.minorityTicks + 1;
     for (const asking of [...this.asking.values()]) {
-      if (whyNoMajority !== null && this.minorityTicks >= MAJORITY_GRACE_TICKS && asking.operation !== 'join') {
+      if (whyNoMajority !== null && asking.operation !== 'join') {
         this.finish(asking, whyNoMajority);
       } else if (asking.deadlineTick <= this.ticks) {
         this.finish(asking, `the cluster did not answer within ${(DEADLINE_TICKS * 50) / 1000} s: try again`);

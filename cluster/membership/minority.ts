@@ -10,7 +10,7 @@ export interface Minority {
   readonly endedIds: readonly string[];
   /** True if the other nodes may be working as a majority, so that clients should go there. */
   readonly isCutOff: boolean;
-  /** True if the links may be missing only because this node has just paused. */
+  /** True in the first seconds, unless the missing nodes have ended. Nothing is refused yet. */
   readonly mayBeRelinking: boolean;
 }
 

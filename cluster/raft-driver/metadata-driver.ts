@@ -83,7 +83,7 @@ export interface MetadataDriverOptions {
   readonly turn: TurnQueue;
   readonly timers: Timers;
   /** Present if `timers` can rest. */
-  readonly pace?: Pick<Pace, 'passedTicks' | 'sincePauseMs' | 'wake'>;
+  readonly pace?: Pick<Pace, 'passedTicks' | 'wake'>;
   /** 0 <= x < 1. */
   readonly random: () => number;
   readonly events: MetadataDriverEvents;
@@ -274,6 +274,9 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
   /** See `MetadataClient`. In a cluster, the owner replaces this with `Liveness.catchUp`. */
   catchUp: () => Promise<void> | null = () => null;
 
+  /** Returns whether there is evidence that the process of another node has ended. In a cluster, the owner replaces this. */
+  hasEnded: (nodeId: string) => boolean = () => false;
+
   /** Lets the owner add what `apply` cannot know, such as the time, to the commands of `propose`. */
   complete: (command: Command) => Command = (command) => command;
 
@@ -457,7 +460,10 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
         return network.send(leader, link, PeerChannel.control, frame);
       },
       whyNoMajority: () => this.whyNoMajority,
-      sincePauseMs: () => this.options.pace?.sincePauseMs ?? Number.POSITIVE_INFINITY,
+      hasMajorityEnded: () => {
+        const voters = this.group?.membership.voters ?? [];
+        return voters.filter((voter) => !this.hasEnded(voter)).length * 2 <= voters.length;
+      },
     };
   }
 

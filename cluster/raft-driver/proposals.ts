@@ -8,8 +8,8 @@
  * certain once the leader has refused it, or this node has applied an entry of a later term. Frames that are repeated
  * after a broken link keep their number. So nothing is applied twice.
  *
- * Every proposal gets an answer. A proposal is refused at its deadline, or if there is no majority. The error then says
- * whether the change may still take effect.
+ * Every proposal gets an answer. A proposal is refused at its deadline, or if no majority is expected soon. The error
+ * then says whether the change may still take effect.
  */
 import type { ProposalOutcome } from '../../proto/peer/member-frames.ts';
 import { encodeProposal, type Proposal } from '../metadata/command-codec.ts';
@@ -24,10 +24,11 @@ import type { AppliedWatch, DeferredAnswer } from './applied-watch.ts';
 const ANSWER_TICKS_MAX = 600;
 /** Largest single entry, including its proposer. Larger commands are sent in parts (`batch-part`). */
 export const COMMAND_CHARS_MAX = 1024 * 1024;
-/** Ticks without a reachable majority before proposals are refused. A link may break and come back sooner. */
-const MAJORITY_GRACE_TICKS = 3;
-/** Ticks that a node has to get new links after its own pause. */
-const RELINK_TICKS = 60;
+/**
+ * Ticks without a reachable majority before proposals are refused, unless the missing nodes have ended. They cover a
+ * blackout of five seconds and the new links after it. Ticks do not pass while this process is paused.
+ */
+const MAJORITY_GRACE_TICKS = 200;
 /** Ticks without a leader, although a majority is reachable, before proposals are refused. */
 const LEADERLESS_TICKS_MAX = 100;
 /** Ticks with a full disk before pending proposals are refused. Deleting the reserve usually helps sooner. */
@@ -51,8 +52,8 @@ export interface ProposalRoute {
   sendTo(leader: string, number: number, term: number, text: string): boolean;
   /** Returns null if a majority is reachable, otherwise a text that names the unreachable nodes. */
   whyNoMajority(): string | null;
-  /** See `Pace`. */
-  sincePauseMs(): number;
+  /** Returns whether so many voters have ended that the others are no majority. */
+  hasMajorityEnded(): boolean;
 }
 
 class Attempt implements DeferredAnswer {
@@ -125,12 +126,10 @@ export class Proposals {
    * @param waitsForAll whether the answer waits until every live node has applied the command, or only this node
    */
   submit(command: Command, waitsForAll: boolean, sink: ProposalSink): void {
-    if (this.isGraceOver) {
-      const why = this.route.whyNoMajority();
-      if (why !== null) {
-        sink.reject(new MetadataUnavailable(why));
-        return;
-      }
+    const why = this.mayBeRelinking ? null : this.route.whyNoMajority();
+    if (why !== null) {
+      sink.reject(new MetadataUnavailable(why));
+      return;
     }
     const deadlineTick = this.ticks + ANSWER_TICKS_MAX;
     if (deadlineTick < this.earliestDeadline) this.earliestDeadline = deadlineTick;
@@ -208,16 +207,9 @@ export class Proposals {
     }
   }
 
-  /**
-   * The other nodes close their links with a node that does not run. So missing links say nothing about the majority
-   * just after a pause, and clients must only wait. Further pauses do not extend that time beyond `RELINK_TICKS`.
-   */
+  /** Links break in every short trouble of the network or of this process. Clients only wait while this is true. */
   get mayBeRelinking(): boolean {
-    return this.minorityTicks < RELINK_TICKS && this.route.sincePauseMs() < RELINK_TICKS * this.tickMs;
-  }
-
-  private get isGraceOver(): boolean {
-    return this.minorityTicks >= MAJORITY_GRACE_TICKS && !this.mayBeRelinking;
+    return this.minorityTicks === 0 || (this.minorityTicks < MAJORITY_GRACE_TICKS && !this.route.hasMajorityEnded());
   }
 
   get hasPending(): boolean {
@@ -234,8 +226,8 @@ export class Proposals {
     this.ticks++;
     const why = this.route.whyNoMajority();
     this.minorityTicks = why === null ? 0 : this.minorityTicks + 1;
-    if (why !== null && this.isGraceOver) this.refuseAll(why);
-    this.leaderlessTicks = this.leader === null && !hasSlowSyncs ? this.leaderlessTicks + 1 : 0;
+    if (why !== null && !this.mayBeRelinking) this.refuseAll(why);
+    this.leaderlessTicks = this.leader === null && why === null && !hasSlowSyncs ? this.leaderlessTicks + 1 : 0;
     if (this.unsent.size > 0) this.tryUnsent();
     this.diskFullTicks = isDiskFull ? this.diskFullTicks + 1 : 0;
     if (this.diskFullTicks >= DISK_FULL_TICKS_MAX) this.refuseAll('the disk of the metadata log is full');

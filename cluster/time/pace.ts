@@ -19,8 +19,6 @@ export const REST_TICKS = 4;
 const REST_MS = REST_TICKS * TICK_MS;
 /** Time for which a member stays awake after an event, which usually has consequences. */
 const AWAKE_MS = 1000;
-/** A wake-up that is this late shows that the process did not run. */
-const PAUSE_MS_MIN = 200;
 
 interface Job {
   readonly ticks: number;
@@ -43,7 +41,6 @@ export class Pace implements Timers {
   /** The planned time between the last wake-up and the next one. */
   private sleepMs = TICK_MS;
   private awakeUntilMs = Number.NEGATIVE_INFINITY;
-  private pauseEndMs = Number.NEGATIVE_INFINITY;
 
   constructor(timers: Timers, clock: Clock, mayRest: (nowMs: number) => boolean) {
     this.timers = timers;
@@ -73,12 +70,6 @@ export class Pace implements Timers {
     return Math.round(Math.min(this.clock.monotonicMs() - this.wokeAtMs, this.sleepMs) / TICK_MS);
   }
 
-  /** The time since the process last resumed after a pause. Input can arrive before the late wake-up does. */
-  get sincePauseMs(): number {
-    const nowMs = this.clock.monotonicMs();
-    return this.isLate(nowMs) ? 0 : nowMs - this.pauseEndMs;
-  }
-
   /** Ends the rest: the next tick comes within 50 ms, and no rest begins for `forMs`. */
   wake(forMs = AWAKE_MS): void {
     const nowMs = this.clock.monotonicMs();
@@ -91,10 +82,6 @@ export class Pace implements Timers {
     this.setTimer(TICK_MS);
   }
 
-  private isLate(nowMs: number): boolean {
-    return nowMs - this.wokeAtMs - this.sleepMs >= PAUSE_MS_MIN;
-  }
-
   private setTimer(intervalMs: number): void {
     this.stopTimer?.();
     this.timerMs = intervalMs;
@@ -104,7 +91,6 @@ export class Pace implements Timers {
   private tick(): void {
     const nowMs = this.clock.monotonicMs();
     const ticks = Math.max(1, this.passedTicks);
-    if (this.isLate(nowMs)) this.pauseEndMs = nowMs;
     this.isResting = nowMs >= this.awakeUntilMs && this.mayRest(nowMs);
     this.plannedMs = this.sleepMs;
     this.wokeAtMs = nowMs;

@@ -104,7 +104,7 @@ test('a node without a majority refuses changes although it pauses again and aga
   const node = nodes[0]!;
   cutOff(world, nodes, node);
   const outcome = declare(world, node, 'q');
-  for (let i = 0; i < 4; i++) {
+  for (let i = 0; i < 12; i++) {
     node.pause();
     world.run(500);
     node.resume();
@@ -113,12 +113,13 @@ test('a node without a majority refuses changes although it pauses again and aga
   assert.match(String(outcome.error), /no majority/);
 });
 
-test('without a majority, a change is refused within a second, and the error names the missing nodes', () => {
+test('without a majority, a change is refused after ten seconds, and the error names the missing nodes', () => {
   const { world, nodes } = cluster(3);
   const [a, b, c] = nodes as readonly [SimNode, SimNode, SimNode];
   cutOff(world, nodes, a);
   const early = declare(world, a, 'early');
-  world.runUntil(() => isDone(early), 1000, 'the first refusal');
+  world.runUntil(() => isDone(early), 11_000, 'the first refusal');
+  assert.ok(early.tookMs > 10_000, `${early.tookMs} ms`);
   world.run(500);
   const late = declare(world, a, 'late');
   assert.equal(late.tookMs, 0);

@@ -1,8 +1,10 @@
 /** A node closes the connections that it cannot serve, and no others (replication rule 59). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isCutOff } from '../../cluster/membership/minority.ts';
 import { ConnectionCounters } from '../../node/broker/front-end/front-end.ts';
+import type { Identity } from '../../node/broker/front-end/session.ts';
 import { askQueue } from '../../node/network/consuming/ask-queue.ts';
 import { declaredCounts } from '../../node/network/consuming/leader-asker.ts';
 import { QueueSubscription } from '../../node/network/consuming/queue-subscription.ts';
@@ -98,6 +100,73 @@ test('a node that is cut off closes after a minute the connections that wait', a
   assert.throws(() => life.connect(node), /no majority/);
   await world.live(10_000);
   life.connect(node);
+});
+
+test('a node that is cut off refuses one login for each connection that it has closed', async () => {
+  const life = await Backlog.begin(SINGLE, 0);
+  const { world, leader: node } = life;
+  life.cutOff(node);
+  await world.live(11_000);
+  const closed = connect(life, node, { first: declare('first'), second: declare('second') });
+  await world.live(1500);
+  assert.equal(closed.length, 2);
+  const { broker, session } = life.connect(life.others[0]!);
+  const isRefused = (other: Partial<Identity>): boolean => {
+    try {
+      world
+        .brokerOf(node)!
+        .broker!.openSession({ ...session.identity, connectionId: broker.nextConnectionId(), ...other });
+      return false;
+    } catch (error) {
+      assert.match(String(error), /no majority/);
+      return true;
+    }
+  };
+  const logins = [{ user: 'other' }, { clientId: 'device' }, {}, {}, {}];
+  assert.deepEqual(logins.map(isRefused), [false, false, true, true, false]);
+});
+
+for (const [what, blackoutMs] of [
+  ['breaks the links', 1400],
+  ['lasts five seconds', 5000],
+  ['ends between a refusal and the close', 10_900],
+] as const) {
+  test(`a blackout that ${what} only delays declarations`, async () => {
+    const life = await Backlog.begin(SINGLE, 0);
+    const { world, nodes } = life;
+    for (const node of nodes) life.cutOff(node);
+    await world.live(100);
+    const closed = nodes.map((node) => connect(life, node, { reply: declare(`reply ${node.name}`) }));
+    await world.live(blackoutMs - 100);
+    world.network.unblockAll();
+    await world.live(5000);
+    const missing = nodes.filter(({ name }) => world.definitionOf(`reply ${name}`) === null);
+    assert.deepEqual([closed.flat(), missing], [[], []]);
+  });
+}
+
+test('after a gap, a passive declaration waits only if it would be refused, and only for a heartbeat', async () => {
+  const life = await Backlog.begin(SINGLE, 0);
+  const { world } = life;
+  const node = life.others.find((other) => other !== world.controller)!;
+  const answers: string[] = [];
+  const check = (name: string): void =>
+    void life
+      .connect(node)
+      .session.declareQueue({ ...FLAGS, name, isExclusive: false, isPassive: true })
+      .then(
+        () => answers.push(`${name} exists`),
+        () => answers.push(`${name} is missing`),
+      );
+  node.pause();
+  connect(life, world.controller!, { declarer: declare('new', false) });
+  await world.live(550);
+  node.resume();
+  for (const name of ['jobs', 'new', 'none']) check(name);
+  await nextTurn();
+  assert.deepEqual(answers, ['jobs exists']);
+  await world.live(350);
+  assert.deepEqual(answers, ['jobs exists', 'new exists', 'none is missing']);
 });
 
 test('after a long partition, only the publishes arrive that no client will repeat', async () => {
@@ -217,7 +286,7 @@ test('a node that has hung for a minute closes the connections whose queues are 
 
 for (const [linklessMs, expected] of [
   [2000, []],
-  [4500, ['new', 'own']],
+  [12_000, ['new', 'own']],
 ] as const) {
   test(`a node that lacks links for ${linklessMs} ms after its pause closes ${expected.length} of three declarers`, async () => {
     const life = await Backlog.begin(SINGLE, 0);

@@ -3,7 +3,8 @@
  * tracks the number of open channels, and whether the connection may own exclusive queues.
  *
  * Libraries declare their queues and bindings once for each connection. So a declaration that fails only because of the
- * state of the cluster closes the connection, which makes them try again.
+ * state of the cluster closes the connection, which makes them try again. If the majority returns before that, the
+ * declaration is repeated here instead.
  */
 
 import type { CacheBudget } from '../../../proto/base/cache-budget.ts';
@@ -92,9 +93,8 @@ export class BrokerSession implements Session {
       named.isPassive ? null : named.name,
     );
     if (!request.isPassive && this.isIrreplaceable(queue)) {
-      await this.dismiss(
-        `the node of ${resourceText('queue', named.name, this.identity.vhost)} is down or inaccessible`,
-      );
+      const text = `the node of ${resourceText('queue', named.name, this.identity.vhost)} is down or inaccessible`;
+      if ((await this.dismiss(text)) === 'majority-is-back') return this.declareQueue(named, gone);
     }
     // The connection ended during the declaration, so `close` may have missed this queue.
     if (this.isClosed && request.isExclusive) await this.context.ended.end(this.identity.connectionId);
@@ -105,7 +105,9 @@ export class BrokerSession implements Session {
     try {
       return await whenDecided(run);
     } catch (error) {
-      if (error instanceof Refusal && this.isTemporary(error, queueName)) await this.dismiss(error.message);
+      const isTemporary = error instanceof Refusal && this.isTemporary(error, queueName);
+      if (isTemporary && (await this.dismiss(error.message)) === 'majority-is-back')
+        return this.declare(run, queueName);
       throw error;
     }
   }
@@ -129,14 +131,18 @@ export class BrokerSession implements Session {
     return this.watch.whyNoMajority !== null || (hasLeaderEnded === true && definition.replication === null);
   }
 
-  private async dismiss(text: string): Promise<void> {
-    if (this.watch.connection === null) return;
+  /** Closes the connection after a delay, unless the cause has passed. */
+  private async dismiss(text: string): Promise<'ended' | 'majority-is-back'> {
+    if (this.watch.connection === null) return 'ended';
+    const lacksMajority = this.watch.whyNoMajority !== null;
     const { clock, deadlines } = this.context;
     await new Promise((advance) => {
       const pause = { deadlineIndex: -1, deadlineAtMs: Number.POSITIVE_INFINITY, advance };
       deadlines.set(pause, clock.monotonicMs() + DISMISSAL_DELAY_MS);
     });
+    if (lacksMajority && this.watch.whyNoMajority === null && !this.isClosed) return 'majority-is-back';
     this.watch.dismiss(text);
+    return 'ended';
   }
 
   queueForReading(name: string): Queue {

@@ -5,11 +5,12 @@
  * - the cluster has deleted a queue that it owns or consumes, because this node was away or the majority had ended;
  * - a queue that it consumes ends with another node, while this node is stopping too;
  * - a declaration fails that would succeed later or on another node (broker-session.ts);
- * - one of its publishes, requests or consumers has waited a minute while this node had no majority. A queue that ends
- *   with this node counts as such a wait if the node is cut off, because the majority deletes it after that minute.
+ * - one of its publishes, requests or consumers has waited a minute for a queue that another node could serve, while this
+ *   node had no majority. A queue that ends with this node counts as such a wait if the node is cut off, because the
+ *   majority deletes it after that minute.
  *
- * Some libraries, such as Celery's, try their next address only if they cannot connect. So a node that is cut off also
- * refuses the user of such a connection for a while.
+ * Some libraries, such as Celery's, try their next address only if they cannot connect. So for each such connection, a
+ * node that is cut off also refuses one login of the same application.
  *
  * Waiting costs the data plane nothing: the waiters are polled, and only without a majority.
  *
@@ -21,7 +22,7 @@ import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { NO_LEADER } from '../../../cluster/metadata/election.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { SILENCE_MS_MAX } from '../../../cluster/replication/silence.ts';
-import type { Clock } from '../../../proto/base/clock.ts';
+import { type Clock, dueMs } from '../../../proto/base/clock.ts';
 import { LazySet } from '../../../proto/base/lazy-map.ts';
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import { Refusal } from '../base/refusal.ts';
@@ -68,7 +69,7 @@ export class WatchedClient implements ClientWatch {
   dismiss(text: string): void {
     if (this.connection === null || this.isDismissed) return;
     this.isDismissed = true;
-    this.clients.onDismissed(this.connection.identity.user);
+    this.clients.onDismissed(this.connection.identity);
     this.connection.close(text);
   }
 
@@ -98,8 +99,8 @@ export class UnservedClients {
   private waits = new Map<Waiter | number, Wait>();
   /** The nodes that had ended while this node had no majority. Their queues are deleted soon after it is back. */
   private ended = { nodeIds: [] as readonly string[], untilMs: 0 };
-  /** By user. It applies only while the node is cut off. */
-  private readonly refusedUntilMs = new Map<string, number>();
+  /** The logins to refuse, by `applicationOf`. They apply only while the node is cut off. */
+  private readonly refusals = new Map<string, { count: number; readonly untilMs: number }>();
 
   constructor(parts: UnservedParts) {
     this.parts = parts;
@@ -107,14 +108,21 @@ export class UnservedClients {
 
   /** @throws Refusal unavailable if the client should use another node */
   open(identity: ClientConnection['identity']): WatchedClient {
-    if (this.cutOff !== '' && this.refusedUntilMs.has(identity.user)) throw new Refusal('unavailable', this.cutOff);
+    const refusals = this.cutOff === '' ? undefined : this.refusals.get(applicationOf(identity));
+    if (refusals !== undefined && refusals.count > 0) {
+      refusals.count--;
+      throw new Refusal('unavailable', this.cutOff);
+    }
     const client = new WatchedClient(this);
     this.opened.set(identity, client);
     return client;
   }
 
-  onDismissed(user: string): void {
-    if (this.cutOff !== '') this.refusedUntilMs.set(user, this.parts.clock.monotonicMs() + REFUSAL_MS);
+  onDismissed(identity: ClientConnection['identity']): void {
+    if (this.cutOff === '') return;
+    const key = applicationOf(identity);
+    const count = (this.refusals.get(key)?.count ?? 0) + 1;
+    this.refusals.set(key, { count, untilMs: this.parts.clock.monotonicMs() + REFUSAL_MS });
   }
 
   onConnection(connection: ClientConnection, isOpen: boolean): void {
@@ -154,8 +162,9 @@ export class UnservedClients {
 
   /** Closes the connections that have waited too long. Call it about every second. */
   check(minority: Minority | null): void {
-    const nowMs = this.parts.clock.monotonicMs();
-    for (const [user, untilMs] of this.refusedUntilMs) if (untilMs <= nowMs) this.refusedUntilMs.delete(user);
+    const { clock } = this.parts;
+    const nowMs = clock.monotonicMs();
+    for (const [key, { untilMs }] of this.refusals) if (untilMs <= nowMs) this.refusals.delete(key);
     this.cutOffSinceMs = minority?.isCutOff === true ? Math.min(this.cutOffSinceMs, nowMs) : Number.POSITIVE_INFINITY;
     this.cutOff = minority !== null && nowMs - this.cutOffSinceMs >= CUT_OFF_MS_MIN ? minority.reason : '';
     this.minoritySinceMs = minority === null ? Number.POSITIVE_INFINITY : Math.min(this.minoritySinceMs, nowMs);
@@ -173,18 +182,24 @@ export class UnservedClients {
       const known = earlier.get(key);
       const wait = known?.mark === mark ? known : { mark, sinceMs: nowMs };
       this.waits.set(key, wait);
-      if (nowMs - wait.sinceMs >= SILENCE_MS_MAX && due.size < CLOSES_PER_CHECK_MAX) due.add(client);
+      if (nowMs >= dueMs(clock, wait.sinceMs, SILENCE_MS_MAX) && due.size < CLOSES_PER_CHECK_MAX) due.add(client);
     };
-    const waitsForNodes = (queue: Queue): boolean =>
-      queue.waitsForNodes === true || (minority.isCutOff && this.endsWithNode(queue.definition));
+    const isServedElsewhere = (queue: Queue): boolean => this.isServedElsewhere(queue, minority);
     for (const client of this.byConnectionId.values()) {
-      for (const waiter of client.waiters.values()) note(client, waiter, waiter.waitingFor(waitsForNodes));
+      for (const waiter of client.waiters.values()) note(client, waiter, waiter.waitingFor(isServedElsewhere));
     }
     if (minority.isCutOff) for (const queue of this.parts.view.rows('queues')) note(this.ownerOf(queue), queue.id, 0);
     for (const client of due) {
       for (const waiter of client.waiters.values()) waiter.onSentAway?.();
       client.dismiss(minority.reason);
     }
+  }
+
+  /** Returns whether this node cannot serve a queue, but another one may. */
+  private isServedElsewhere({ definition, waitsForNodes, isUnreachable }: Queue, minority: Minority): boolean {
+    if (minority.isCutOff) return waitsForNodes === true || this.endsWithNode(definition);
+    // No node has a majority, so the queue keeps its leader.
+    return isUnreachable === true && !minority.endedIds.includes(definition.leader);
   }
 
   private ownerOf({ owner }: QueueDefinition): WatchedClient | undefined {
@@ -194,4 +209,9 @@ export class UnservedClients {
   private endsWithNode({ owner, replication }: QueueDefinition): boolean {
     return replication === null && owner?.nodeId === this.parts.nodeId;
   }
+}
+
+/** Returns what the connections of one application have in common. Several applications often share a user. */
+function applicationOf({ user, vhost, protocol, clientId }: ClientConnection['identity']): string {
+  return JSON.stringify([user, vhost, protocol, clientId]);
 }

@@ -89,8 +89,8 @@ export class LeaderAsker<Question extends LeaderQuestion = LeaderQuestion> imple
     else this.answer(reply, question);
   }
 
-  waitingFor(): number {
-    return this.token;
+  waitingFor(isServedElsewhere: (queue: Queue) => boolean): number | null {
+    return this.question !== null && isServedElsewhere(this.question.queue) ? this.token : null;
   }
 
   private waitForNode(question: Question): void {

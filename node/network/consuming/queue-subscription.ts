@@ -150,8 +150,8 @@ export abstract class QueueSubscription implements ConsumerSink, LeaderQuestion,
     this.session.watch.onQueueDeleted(this.queue.definition);
   }
 
-  waitingFor(waitsForNodes: (queue: Queue) => boolean): number | null {
-    return waitsForNodes(this.queue) ? 0 : null;
+  waitingFor(isServedElsewhere: (queue: Queue) => boolean): number | null {
+    return isServedElsewhere(this.queue) ? 0 : null;
   }
 
   /** Returns the queue as error messages name it. */

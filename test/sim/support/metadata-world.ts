@@ -21,9 +21,8 @@ import { MetadataPart, type MetadataPartEvents } from './metadata-part.ts';
 import { SimNetwork } from './sim-network.ts';
 import { type NodePart, type PartFactory, SimNode } from './sim-node.ts';
 
-const REFUSED_WITHIN_MS = 1000;
-/** The wait for new links, and two ticks. */
-const REFUSED_AFTER_PAUSE_MS = 3100;
+/** The time-out of a link, and the wait for new links. */
+const REFUSED_WITHIN_MS = 11_000;
 const DIGEST_EVERY_MS = 200;
 
 /** The value of `namesMin` for a node that was told to join a cluster, and therefore never founds one. */
@@ -176,7 +175,7 @@ export class MetadataWorld implements MetadataPartEvents {
         if (!close(after) || message === 'the node is stopping') return;
         this.tally('refused');
         if (/^no majority/.test(message)) this.tally('refused without majority');
-        const dueMs = Math.max(changedMs + REFUSED_WITHIN_MS, machine.resumedAtMs + REFUSED_AFTER_PAUSE_MS);
+        const dueMs = Math.max(changedMs, machine.resumedAtMs) + REFUSED_WITHIN_MS;
         const isLate = wasCutOff && this.events.nowMs > dueMs;
         this.check(() => assert.ok(!isLate, `refused after ${tookMs} ms: ${message}`));
       },

@@ -37,9 +37,9 @@ export class Client extends SingleChannelClient {
     this.declarations = new Declarations(context.parts, context.node.timers, session);
     this.publishing = new Publishing(this);
     session.watch.waiters.add({
-      waitingFor: (waitsForNodes) => {
+      waitingFor: (isServedElsewhere) => {
         const users = [...this.subscriptions.values(), ...this.publishing.publishers.values()];
-        return users.some(({ stream }) => waitsForNodes(stream)) ? 0 : null;
+        return users.some(({ stream }) => isServedElsewhere(stream)) ? 0 : null;
       },
     });
   }
