@@ -38,7 +38,7 @@ const MEANINGS: Readonly<Record<string, string>> = {
   'message-ttl': '[Time](../getting-started/dead-letters.md#time-to-live) after which a waiting message expires',
   'dead-letter-exchange': 'The exchange that gets [dead letters](../getting-started/dead-letters.md)',
   'dead-letter-routing-key': 'Replaces the routing key of dead letters',
-  'dead-letter-strategy': '`at-most-once` (default), or `at-least-once` to repeat refused dead letters',
+  'dead-letter-strategy': '`at-most-once` (default), or `at-least-once` to keep dead letters until a queue has them',
   'delivery-limit':
     'How often a message may be requeued, or -1 for no limit. Classic queues use it only with retries or groups',
   'delayed-retry-type':

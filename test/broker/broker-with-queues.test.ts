@@ -3,62 +3,13 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Refusal } from '../../node/broker/base/refusal.ts';
-import { PublishResult, type Session } from '../../node/broker/front-end/session.ts';
-import type { Queue, QueueReply } from '../../node/broker/queue/queue.ts';
+import { PublishResult } from '../../node/broker/front-end/session.ts';
+import type { QueueReply } from '../../node/broker/queue/queue.ts';
 import type { FieldTable, FieldValue } from '../../proto/amqp091/field-table.ts';
 import { decodeProperties } from '../../proto/amqp091/properties.ts';
-import type { Message } from '../../proto/entry/message.ts';
-import { type MessageOptions, message } from './support/messages.ts';
-import { queueRequest, RecordingSink, World } from './support/world.ts';
+import { Client } from './support/real-client.ts';
 
 const text = (v: string): FieldValue => ({ t: 'S', v });
-
-/** A broker with its own queues and one client. */
-class Client {
-  readonly world = new World({ hasRealQueues: true });
-  readonly session: Session = this.world.session();
-  readonly sink = new RecordingSink();
-  private readonly publisher = this.session.createPublisher(this.sink, 1);
-  private token = 0;
-
-  declare(name: string, table: FieldTable = [], isDurable = true): Promise<Queue> {
-    return this.session.declareQueue(queueRequest(name, { isDurable, arguments: table }));
-  }
-
-  publish(exchange: string, key: string, options: MessageOptions = {}): PublishResult {
-    const route = this.publisher.route(exchange, key);
-    if (route instanceof Refusal) throw route;
-    return this.publisher.publish(route, message(exchange, key, options), ++this.token);
-  }
-
-  /** Gets and acknowledges a message. Returns null if the queue is empty. */
-  take(queue: Queue): Message | null {
-    const replies: QueueReply[] = [];
-    const holder = this.world.broker.nextHolderId();
-    queue.get(holder, true, { onQueueReply: (_queue, _token, reply) => replies.push(reply) }, 1);
-    this.world.endTurns();
-    const [reply] = replies;
-    assert.ok(reply !== undefined && (reply.type === 'got' || reply.type === 'empty'), JSON.stringify(reply));
-    return reply.type === 'got' ? reply.message : null;
-  }
-
-  takeBodies(queue: Queue): readonly string[] {
-    const bodies: string[] = [];
-    for (let taken = this.take(queue); taken !== null; taken = this.take(queue)) bodies.push(taken.body().toString());
-    return bodies;
-  }
-
-  pass(ms: number): void {
-    const { clock, broker } = this.world;
-    clock.nowMs += ms;
-    clock.wallNowMs += ms;
-    for (let i = 0; i < 10; i++) {
-      broker.advance(clock.nowMs);
-      this.world.endTurns();
-    }
-  }
-}
 
 test('a message goes from the publisher through an exchange into a queue and is confirmed when it is stored', async () => {
   const client = new Client();

@@ -54,6 +54,7 @@ const LABELS: Readonly<Record<Severity, Readonly<Record<string, string>>>> = {
   problem: {
     clock: 'Wrong clock',
     'dead-letter-exchange-missing': 'Losing messages',
+    'dead-letters-stuck': 'No route',
     'dead-letters-unroutable': 'Losing messages',
     'invalid-policy': 'Invalid',
     'lost-disk': 'Lost disk',

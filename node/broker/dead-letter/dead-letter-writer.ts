@@ -4,8 +4,8 @@
  * much of it as remains free, and can always send one message.
  *
  * With the strategy at-least-once, a copy that a target refuses is retried every second, until the target accepts it or
- * is deleted. The source keeps the message meanwhile. If an exchange cannot route the dead letter, the routing is
- * retried in the same way. Retried copies are marked as repeated.
+ * is deleted. The source keeps the message meanwhile. Retried copies are marked as repeated. If all its targets are
+ * deleted before one has a copy, the dead letter is routed again. Without a route, it waits in `UnroutedLetters`.
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import type { DeadlineItem } from '../base/deadlines.ts';
@@ -14,24 +14,16 @@ import { type PublisherSink, PublishResult } from '../front-end/session.ts';
 import type { PublishTarget } from '../publishing/publish-target.ts';
 import { QueueWriter, type QueueWriterContext } from '../publishing/queue-writer.ts';
 import type { DeadLetterFlow, DeadLetterSink } from '../queue/context.ts';
-
-export const RETRY_MS = 1000;
-
-/** What the writers of a node share. */
-export interface DeadLetterNode {
-  freeBytes: number;
-  /** Runs `work`. The dead letters that it causes follow afterwards, so that no write is nested in another. */
-  runAlone(work: () => void): void;
-}
+import { type DeadLetterNode, type DeadMessage, isWanted, RETRY_MS, UnroutedLetters } from './unrouted-letters.ts';
 
 interface Letter {
-  /** Null if the source needs no answer. */
-  readonly sink: DeadLetterSink | null;
-  readonly token: number;
+  readonly dead: DeadMessage;
   /** True for the strategy at-least-once. */
   readonly isKept: boolean;
   /** The copies that are not finished yet. */
   missing: number;
+  /** True once a target has accepted its copy. */
+  hasArrived: boolean;
 }
 
 /** A letter that is kept has a copy for each target, so that a retry does not reach the others again. */
@@ -41,25 +33,20 @@ interface Copy {
   readonly message: Message;
 }
 
-/** A dead letter that an exchange could not route. No target has a copy of it. */
-interface Unrouted {
-  readonly letter: Pick<Letter, 'sink' | 'token'>;
-  readonly message: Message;
-  readonly retry: () => void;
-}
-
 export class DeadLetterWriter implements DeadLetterFlow, PublisherSink, DeadlineItem {
   deadlineIndex = -1;
   deadlineAtMs = 0;
-  hasStalledTarget = false;
   readonly writer: QueueWriter;
   private readonly context: QueueWriterContext;
   private readonly node: DeadLetterNode;
   private readonly onLost: () => void;
   private readonly underWay = new Map<number, Copy>();
-  private refused: (Copy | Unrouted)[] = [];
+  private refused: Copy[] = [];
+  /** Null until a dead letter has no route. */
+  private unrouted: UnroutedLetters | null = null;
   /** The memory of `underWay` and `refused`. */
-  private bytes = 0;
+  private copiesBytes = 0;
+  private isAnyQueueStalled = false;
   private isFlowOpen = true;
   private waitingSource: DeadLetterSink | null = null;
   private lastToken = 0;
@@ -72,6 +59,18 @@ export class DeadLetterWriter implements DeadLetterFlow, PublisherSink, Deadline
     this.writer = new QueueWriter(context, this, 'retrying');
   }
 
+  private get bytes(): number {
+    return this.copiesBytes + (this.unrouted?.bytes ?? 0);
+  }
+
+  get isStalled(): boolean {
+    return this.isAnyQueueStalled || this.bytes > this.copiesBytes;
+  }
+
+  get isHolding(): boolean {
+    return this.isStalled || this.refused.length > 0;
+  }
+
   get isOpen(): boolean {
     return this.isFlowOpen && (this.bytes === 0 || this.bytes < this.node.freeBytes);
   }
@@ -82,8 +81,7 @@ export class DeadLetterWriter implements DeadLetterFlow, PublisherSink, Deadline
   }
 
   get waitsFor(): string | null {
-    const refused = this.refused.find((copy) => 'targets' in copy);
-    return refused === undefined ? this.writer.stuckQueue : refused.targets[0]!.describe();
+    return this.unrouted?.missing ?? this.refused[0]?.targets[0]?.describe() ?? this.writer.stuckQueue;
   }
 
   waitForRoom(source: DeadLetterSink): void {
@@ -92,19 +90,20 @@ export class DeadLetterWriter implements DeadLetterFlow, PublisherSink, Deadline
   }
 
   /** Publishes to all targets. The sink is notified when they have answered, which may be inside this call. */
-  send(destinations: readonly QueueDestination[], message: Message, source: Unrouted['letter'], isKept: boolean): void {
+  send(destinations: readonly QueueDestination[], message: Message, dead: DeadMessage, isKept: boolean): void {
     const targets = destinations.map((destination) => this.writer.target(destination));
-    const letter = { sink: source.sink, token: source.token, isKept, missing: isKept ? targets.length : 1 };
+    const letter = { dead, isKept, missing: isKept ? targets.length : 1, hasArrived: false };
+    this.writer.rejectsIfDeleted = isKept;
     if (isKept) for (const target of targets) this.give({ letter, targets: [target], message });
     else this.give({ letter, targets, message });
   }
 
-  /** Keeps a copy or a dead letter for the next retry. */
-  postpone(copy: Copy | Unrouted): void {
-    copy.message.own();
-    this.refused.push(copy);
-    this.count(copy.message.memoryBytes);
-    this.planRetry();
+  /** Keeps a dead letter until it has a route. @param missing names what it lacks, for operators */
+  keepUnrouted(dead: DeadMessage, missing: string): void {
+    const wasStalled = this.isStalled;
+    this.unrouted ??= new UnroutedLetters(this.context, this.node);
+    this.unrouted.add(dead, missing);
+    if (!wasStalled) dead.sink?.onDeadLetterRoom();
   }
 
   onPublishDone(token: number, isAccepted: boolean): void {
@@ -121,8 +120,8 @@ export class DeadLetterWriter implements DeadLetterFlow, PublisherSink, Deadline
   }
 
   onQueueStalled(isAny: boolean): void {
-    this.hasStalledTarget = isAny;
-    if (isAny) this.underWay.values().next().value?.letter.sink?.onDeadLetterRoom();
+    this.isAnyQueueStalled = isAny;
+    if (isAny) this.underWay.values().next().value?.letter.dead.sink?.onDeadLetterRoom();
   }
 
   /** Copies for a blocked queue wait, and their source stops at its own limits. */
@@ -139,9 +138,10 @@ export class DeadLetterWriter implements DeadLetterFlow, PublisherSink, Deadline
     this.refused = [];
     for (const copy of copies) {
       this.count(-copy.message.memoryBytes);
-      if (copy.letter.sink?.isWaitingFor(copy.letter.token) !== true) continue;
-      if ('retry' in copy) {
-        copy.retry();
+      const { letter } = copy;
+      if (!isWanted(letter.dead)) continue;
+      if (copy.targets[0]!.destination.isGone) {
+        this.finish(letter);
         continue;
       }
       copy.message.isRepeated = true; // the target may have stored the copy before its node failed
@@ -164,13 +164,29 @@ export class DeadLetterWriter implements DeadLetterFlow, PublisherSink, Deadline
       this.postpone(copy);
       return;
     }
-    if (!isAccepted) this.onLost();
-    if (--letter.missing === 0) letter.sink?.onDeadLettered(letter.token);
+    if (isAccepted) letter.hasArrived = true;
+    else this.onLost();
+    this.finish(letter);
+  }
+
+  /** Ends one copy of a letter. */
+  private finish(letter: Letter): void {
+    if (--letter.missing > 0) return;
+    if (letter.isKept && !letter.hasArrived) this.node.route(letter.dead);
+    else letter.dead.sink?.onDeadLettered(letter.dead.token);
+  }
+
+  private postpone(copy: Copy): void {
+    copy.message.own();
+    copy.letter.dead.message.own();
+    this.refused.push(copy);
+    this.count(copy.message.memoryBytes);
+    this.planRetry();
   }
 
   private count(bytes: number): void {
-    this.bytes += bytes;
-    this.node.freeBytes -= bytes;
+    this.copiesBytes += bytes;
+    this.node.usedBytes += bytes;
   }
 
   private planRetry(): void {

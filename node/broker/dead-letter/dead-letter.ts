@@ -2,10 +2,12 @@
  * Publishes dead letters to the dead-letter exchange of their queue, with x-death (behaviours 131 to 136).
  *
  * The source queue keeps a message until all targets have answered. A repetition after a failover is marked as
- * redelivered. If a target rejects its copy, the copy is lost as in RabbitMQ, unless the strategy is at-least-once
- * (`DeadLetterWriter`). If a target has no leader, a limited number of messages are retried. A message is dropped and
- * counted if it has no exchange or queue, would cycle for ever, or has no room for x-death. An exchange that cannot route it
- * counts as a target that rejects its copy.
+ * redelivered. If a target has no leader, a limited number of messages are retried. A dead letter is dropped and counted
+ * if a target rejects it, if it has no exchange or queue, or if it would cycle for ever. With the strategy at-least-once,
+ * it waits in all these cases, as in RabbitMQ (`DeadLetterWriter`).
+ *
+ * If its headers have no room for x-death, a cycle cannot be detected. The dead letter then keeps its headers, and goes
+ * only where no cycle can begin.
  *
  * If the alarm of another node blocks a target, its copies wait. Only their sources stop, at their own limits.
  *
@@ -20,17 +22,24 @@ import { type Message, NO_KEYS } from '../../../proto/entry/message.ts';
 import type { BrokerMeters } from '../meters/broker-meters.ts';
 import type { DeathReason, DropCause } from '../meters/drops.ts';
 import type { QueueWriterContext } from '../publishing/queue-writer.ts';
-import type { DeadLetterFlow, DeadLetterSink, DeadLetters } from '../queue/context.ts';
+import { type DeadLetterFlow, type DeadLetterSink, type DeadLetters, ROUTE_PREFIX } from '../queue/context.ts';
 import { withCount } from '../queue/dead-letters/carried-count.ts';
+import type { LiveQueue } from '../queue/live-queue.ts';
 import type { PublishSink, Queue } from '../queue/queue.ts';
+import type { QueueSettings } from '../queue/settings/arguments.ts';
 import type { Router } from '../topology/router.ts';
 import type { Topology } from '../topology/topology.ts';
-import { type DeadLetterNode, DeadLetterWriter } from './dead-letter-writer.ts';
+import { DeadLetterWriter } from './dead-letter-writer.ts';
 import { countDeaths, deathsIn, isAutomaticCycle, withDeath } from './death-headers.ts';
+import type { DeadLetterNode, DeadMessage } from './unrouted-letters.ts';
 
 const SHORT_STRING_BYTES_MAX = 255;
 
-const lost = (why: string): DropCause => ({ text: `dead letters: ${why}`, isIntended: false });
+interface Loss extends DropCause {
+  readonly why: string;
+}
+
+const lost = (why: string): Loss => ({ why, text: `dead letters: ${why}`, isIntended: false });
 const NO_EXCHANGE = lost('their exchange does not exist');
 const NO_QUEUE = lost('their exchange has no queue for them');
 const LONG_KEY = lost('the routing key is longer than 255 bytes');
@@ -40,26 +49,17 @@ const REFUSED = lost('a queue that they go to refuses them: it is full, or its n
 const BLOCKED = lost('their own queue has refused them, and an alarm blocks a queue that they go to');
 const NOT_ROUTED = lost('the type of an exchange that they go through is missing on this node, or has failed');
 
-interface DeadMessage {
-  readonly queue: Queue;
-  readonly message: Message;
-  readonly reason: DeathReason;
-  /** The message may have been dead-lettered before, and is marked as repeated. */
-  readonly isSecond: boolean;
-  readonly sink: DeadLetterSink | null;
-  readonly token: number;
-  readonly deliveryCount: number;
-}
-
 interface DeadCopy {
   readonly message: Message;
-  readonly headers: FieldTable;
+  /** Null if they have no room for x-death. */
+  readonly headers: FieldTable | null;
   /** Number of entries of x-death that are checked for a cycle. */
   readonly ownCount: number;
 }
 
 export class DeadLetterPublisher implements DeadLetters, DeadLetterNode {
-  freeBytes: number;
+  usedBytes = 0;
+  private readonly bytesMax: number;
   private readonly context: QueueWriterContext;
   private readonly topology: Topology;
   private readonly router: Router;
@@ -75,7 +75,19 @@ export class DeadLetterPublisher implements DeadLetters, DeadLetterNode {
     this.topology = topology;
     this.router = router;
     this.meters = meters;
-    this.freeBytes = bytesMax;
+    this.bytesMax = bytesMax;
+  }
+
+  get freeBytes(): number {
+    return this.bytesMax - this.usedBytes;
+  }
+
+  get generation(): number {
+    return this.topology.generation;
+  }
+
+  settingsOf(queue: Queue): QueueSettings | null {
+    return this.topology.queuesById.get(queue.id)?.queue.settings ?? null;
   }
 
   flowOf(queue: Queue): DeadLetterFlow | null {
@@ -91,7 +103,11 @@ export class DeadLetterPublisher implements DeadLetters, DeadLetterNode {
     token: number,
     deliveryCount = 0,
   ): void {
-    this.line.push({ queue, message, reason, isSecond, sink, token, deliveryCount });
+    this.route({ queue, message, reason, isSecond, sink, token, deliveryCount });
+  }
+
+  route(dead: DeadMessage): void {
+    this.line.push(dead);
     if (!this.isWorking) this.runAlone(null);
   }
 
@@ -99,7 +115,7 @@ export class DeadLetterPublisher implements DeadLetters, DeadLetterNode {
     this.isWorking = true;
     work?.();
     for (let dead = this.line.shift(); dead !== null; dead = this.line.shift()) {
-      if (this.route(dead) === 'done') dead.sink?.onDeadLettered(dead.token);
+      if (this.send(dead) === 'done') dead.sink?.onDeadLettered(dead.token);
     }
     this.isWorking = false;
   }
@@ -125,51 +141,47 @@ export class DeadLetterPublisher implements DeadLetters, DeadLetterNode {
     return 'done';
   }
 
+  /** Ends a dead letter that reaches no queue, or keeps it. */
+  private withoutRoute(dead: DeadMessage, settings: QueueSettings, cause: Loss): 'done' | 'written' {
+    if (!isKept(dead, settings)) return this.lose(dead.queue, cause);
+    this.writerOf(dead.queue).keepUnrouted(dead, missingRoute(dead, settings, cause));
+    return 'written';
+  }
+
   /**
    * Publishes one dead letter to its targets.
    * @returns `written` if the writer answers the source
    */
-  private route(dead: DeadMessage): 'done' | 'written' {
+  private send(dead: DeadMessage): 'done' | 'written' {
     const { definition } = dead.queue;
-    const settings = this.topology.queuesById.get(dead.queue.id)?.queue.settings ?? null;
+    const settings = this.settingsOf(dead.queue);
     const vhost = this.topology.vhosts.get(definition.vhost);
     if (settings === null || settings.deadLetterExchange === null || vhost === undefined)
       return this.lose(dead.queue, NO_EXCHANGE);
     const exchange = vhost.exchanges.get(settings.deadLetterExchange);
     const address = deadAddress(settings.deadLetterExchange, settings.deadLetterRoutingKey, dead.message);
-    if (exchange === undefined) return this.lose(dead.queue, NO_EXCHANGE);
-    if (address === null) return this.lose(dead.queue, LONG_KEY);
+    if (exchange === undefined) return this.withoutRoute(dead, settings, NO_EXCHANGE);
+    if (address === null) return this.withoutRoute(dead, settings, LONG_KEY);
     const copy = this.deadCopy(dead, address, settings.deadLetterRoutingKey === null);
-    if (copy === null) return this.lose(dead.queue, NO_ROOM);
     const matches = this.router.route(vhost, exchange, address.routingKey, copy.message.extraRoutingKeys, copy.message);
-    const { sink } = dead;
-    if (matches.fault !== null && settings.isDeadLetterKept && sink !== null) {
-      const retry = (): void =>
-        this.publish(dead.queue, dead.message, dead.reason, dead.isSecond, sink, dead.token, dead.deliveryCount);
-      this.writerOf(dead.queue).postpone({ letter: dead, message: dead.message, retry });
-      return 'written';
-    }
-    if (matches.fault !== null) this.lose(dead.queue, NOT_ROUTED);
-    const isAutomatic = dead.reason !== 'rejected';
-    const { ownCount } = copy;
-    const destinations = matches.queues.filter(
-      (target) => !isAutomatic || !isAutomaticCycle(target.queue.definition.name, copy.headers, ownCount),
-    );
+    if (matches.fault !== null && this.withoutRoute(dead, settings, NOT_ROUTED) === 'written') return 'written';
+    const destinations = matches.queues.filter(({ queue }) => dead.reason === 'rejected' || !mayCycle(copy, queue));
     for (const reply of matches.replies) reply.deliver(copy.message);
     if (destinations.length === 0) {
       if (matches.replies.length > 0 || matches.fault !== null) return 'done';
-      return this.lose(dead.queue, matches.queues.length > 0 ? CYCLE : NO_QUEUE);
+      const cycle = copy.headers === null ? NO_ROOM : CYCLE;
+      return this.withoutRoute(dead, settings, matches.queues.length > 0 ? cycle : NO_QUEUE);
     }
     // Without a sink, no source limits the copies that would wait.
     const free =
-      sink === null ? destinations.filter((it) => this.context.peerAlarms.reasonFor(it) === null) : destinations;
+      dead.sink === null ? destinations.filter((it) => this.context.peerAlarms.reasonFor(it) === null) : destinations;
     if (free.length < destinations.length) this.lose(dead.queue, BLOCKED);
     if (free.length === 0) return 'done';
-    this.writerOf(dead.queue).send(free, copy.message, dead, settings.isDeadLetterKept && sink !== null);
+    this.writerOf(dead.queue).send(free, copy.message, dead, isKept(dead, settings));
     return 'written';
   }
 
-  private deadCopy(dead: DeadMessage, address: Address, keepsKeys: boolean): DeadCopy | null {
+  private deadCopy(dead: DeadMessage, address: Address, keepsKeys: boolean): DeadCopy {
     const { message } = dead;
     const properties = decodeProperties(message.bytes, message.propertiesStart, message.propertiesEnd);
     const death = {
@@ -186,8 +198,7 @@ export class DeadLetterPublisher implements DeadLetters, DeadLetterNode {
     const isCounted = this.topology.countsDeaths;
     const ownCount = isCounted ? countDeaths(former, death, message.deaths) : Number.POSITIVE_INFINITY;
     const headers = withDeath(former, death, keepsKeys, ownCount);
-    if (headers === null) return null;
-    const changes = { headers, expiration: null };
+    const changes = { headers: headers ?? properties.headers, expiration: null };
     const copy = message.with({
       address,
       extraRoutingKeys: keepsKeys ? message.extraRoutingKeys : NO_KEYS,
@@ -195,9 +206,24 @@ export class DeadLetterPublisher implements DeadLetters, DeadLetterNode {
       properties: rewriteProperties(message.bytes, message.propertiesStart, message.propertiesEnd, changes),
     });
     copy.isRepeated = dead.isSecond;
-    if (isCounted) copy.deaths = Math.min(ownCount, deathsIn(headers).length);
+    if (isCounted && headers !== null) copy.deaths = Math.min(ownCount, deathsIn(headers).length);
     return { message: copy, headers, ownCount };
   }
+}
+
+function mayCycle({ headers, ownCount }: DeadCopy, target: LiveQueue): boolean {
+  if (headers === null) return target.settings.deadLetterExchange !== null;
+  return isAutomaticCycle(target.definition.name, headers, ownCount);
+}
+
+function isKept({ sink }: DeadMessage, settings: QueueSettings): boolean {
+  return settings.isDeadLetterKept && sink !== null;
+}
+
+/** Names the route for which a dead letter waits. */
+function missingRoute({ message }: DeadMessage, settings: QueueSettings, { why }: Loss): string {
+  const key = settings.deadLetterRoutingKey ?? message.address.routingKey;
+  return `${ROUTE_PREFIX} from exchange '${settings.deadLetterExchange}' with routing key '${key}': ${why}`;
 }
 
 /** Returns the address of a dead letter, or null if the exchange or the routing key is too long for a delivery. */

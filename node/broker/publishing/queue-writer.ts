@@ -90,6 +90,8 @@ export class QueueWriter
   deadlineIndex = -1;
   deadlineAtMs = 0;
   isSentAway = false;
+  /** If true, a queue that was deleted before it stored a message has rejected it. Otherwise, that counts as accepted. */
+  rejectsIfDeleted = false;
   private readonly context: QueueWriterContext;
   private readonly sink: PublisherSink;
   private readonly role: 'client' | 'retrying' | 'broker';
@@ -377,7 +379,7 @@ export class QueueWriter
   }
 
   private giveBuffered(target: PublishTarget, message: Message, token: number): PublishOutcome {
-    if (target.destination.isGone) return PublishOutcome.gone;
+    if (target.destination.isGone) return this.afterRefusal(target, PublishOutcome.gone, message);
     if (this.isBestEffort(target)) return this.giveBestEffort(target, message);
     target.outstanding++;
     const outcome = target.destination.queue.publish(message, this, token);
@@ -392,6 +394,7 @@ export class QueueWriter
 
   /** Returns `moved` to retry a publish that a queue has not taken, or its final outcome. */
   private afterRefusal(target: PublishTarget, outcome: PublishOutcome, message: Message): PublishOutcome {
+    if (outcome === PublishOutcome.gone) return this.rejectsIfDeleted ? PublishOutcome.rejected : outcome;
     if (outcome === PublishOutcome.unavailable) return this.whileAway(target, message);
     const { sink } = this;
     const willRetry = sink.isMover === true || sink.willRetry?.(message) === true;
@@ -559,5 +562,7 @@ export class QueueWriter
 }
 
 function isRefusal(outcome: PublishOutcome): boolean {
-  return outcome === PublishOutcome.rejected || outcome === PublishOutcome.unavailable;
+  return (
+    outcome === PublishOutcome.rejected || outcome === PublishOutcome.unavailable || outcome === PublishOutcome.gone
+  );
 }

@@ -25,13 +25,18 @@ export interface DeadLetterSink {
   onDeadLetterRoom(): void;
 }
 
+/** Begins `DeadLetterFlow.waitsFor` if a route is missing. */
+export const ROUTE_PREFIX = 'a route';
+
 /** The back-pressure on the dead letters of one queue. */
 export interface DeadLetterFlow {
   /** False while too many dead letters are in flight. The source should then wait. */
   readonly isOpen: boolean;
-  /** True while a target does not answer. Only `isOpen` should limit the dead letters in flight then. */
-  readonly hasStalledTarget: boolean;
-  /** Names a target that does not take its dead letters, for operators. */
+  /** True while a target does not answer, or a route is missing. Only `isOpen` should limit the dead letters in flight then. */
+  readonly isStalled: boolean;
+  /** Like `isStalled`, but also true while refused dead letters wait for their retry. */
+  readonly isHolding: boolean;
+  /** Names a target that does not take its dead letters, or a missing route (`ROUTE_PREFIX`), for operators. */
   readonly waitsFor: string | null;
   /** Notifies the sink once when there is room again. */
   waitForRoom(sink: DeadLetterSink): void;

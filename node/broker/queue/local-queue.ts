@@ -170,6 +170,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
   onDeleted(): void {
     if (this.isDeleted) return;
     this.isDeleted = true;
+    this.lifetime.endPostponement();
     this.contents.meters.onDrop(this, this.lifetime.dropName, this.contents.waitingCount + this.unsettled.count);
     this.contents.meters.onQueueEnd(this);
     this.timers.stop();
@@ -242,6 +243,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
 
   /** Ends this node's leadership. Clients are not informed: their nodes switch to the next leader. */
   stopLeading(): void {
+    this.lifetime.endPostponement();
     if (this.isDeleted) return;
     this.isDeleted = true;
     this.contents.meters.onQueueEnd(this);
@@ -448,6 +450,15 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     this.wake();
   }
 
+  get isSendingDeadLetters(): boolean {
+    return this.contents.hasDeadLetters && this.contents.pendingDeadLetters.flow?.isHolding !== true;
+  }
+
+  hasDeadLettersDue(timeMs: number, expiresMs: number): boolean {
+    if (this.settings.deadLetterExchange === null) return false;
+    return this.released.isRequeuing || this.contents.eviction.hasDeadLettersDue(timeMs, expiresMs);
+  }
+
   // Requests
 
   /**
@@ -509,8 +520,13 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     if (this.mustWait && this.askAgain(sink, token, () => this.remove(conditions, sink, token))) return;
     if (this.released.isRequeuing) this.returnSome(Number.POSITIVE_INFINITY);
     this.dispatcher.dispatchAndExpire();
-    const count = this.contents.waitingCount + (this.contents.readyAfterCommit?.count ?? 0);
-    this.lifetime.remove(conditions, sink, token, this.scheduler.count > 0, count);
+    const { contents } = this;
+    this.lifetime.remove(
+      conditions,
+      sink,
+      token,
+      () => contents.waitingCount + (contents.readyAfterCommit?.count ?? 0),
+    );
   }
 
   barrier(sink: QueueReplySink, token: number): void {

@@ -224,6 +224,20 @@ const situations: readonly (readonly [
     "Dead letters are lost: exchange 'dlx' has no queue for them.",
   ],
   [
+    'at-least-once has no route',
+    { ...settings({ isDeadLetterKept: true }), ...letters({ queues: [] }) },
+    'problem',
+    'dead-letters-stuck',
+    "Dead letters stay in this queue: exchange 'dlx' has no queue for them.",
+  ],
+  [
+    'dead letters wait for a route',
+    { numbers: numbers({ deadLettersWaitFor: "a route from exchange 'dlx' with routing key 'k'" }) },
+    'warning',
+    'dead-letters-held',
+    "Dead letters wait for a route from exchange 'dlx' with routing key 'k'.",
+  ],
+  [
     'dead letters come back',
     letters({ cycle: ['q', 'retry', 'q'] }),
     'warning',

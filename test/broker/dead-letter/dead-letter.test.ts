@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
-import { RETRY_MS } from '../../../node/broker/dead-letter/dead-letter-writer.ts';
+import { RETRY_MS } from '../../../node/broker/dead-letter/unrouted-letters.ts';
 import type { DeathReason } from '../../../node/broker/meters/drops.ts';
 import { DEAD_LETTERS_COUNT_MAX } from '../../../node/broker/queue/dead-letters/pending-dead-letters.ts';
 import { PublishOutcome } from '../../../node/broker/queue/queue.ts';
@@ -310,13 +310,19 @@ for (const [what, tailCount, cycleCount, padding] of [
   });
 }
 
-test('a dead letter is dropped if x-death would make its headers too large to parse', async () => {
+test('a dead letter without room for x-death keeps its headers, and is dropped only where it could cycle', async () => {
   const yard = new Graveyard();
-  const source = await yard.queue('source', '', 'target');
+  const source = await yard.queue('source', 'amq.fanout');
   const target = await yard.queue('target');
+  for (const name of ['source', 'target']) await yard.bind('amq.fanout', name, '');
   const many: FieldValue = { t: 'A', v: Array.from({ length: 16_380 }, () => ({ t: 't', v: true }) as const) };
-  yard.die(source, dying({ headers: [['many', many]] }));
-  assert.deepEqual([bodiesOf(target), yard.answered], [[], [1]]);
+  for (const reason of ['expired', 'rejected'] as const)
+    yard.die(source, dying({ headers: [['many', many]], body: reason }), reason);
+  assert.deepEqual(
+    [bodiesOf(target), bodiesOf(source), yard.answered],
+    [['expired', 'rejected'], ['rejected'], [1, 2]],
+  );
+  assert.deepEqual(headersOf(target.taken[0]!.message), [['many', many]]);
 });
 
 test('a policy change redirects dead letters', async () => {

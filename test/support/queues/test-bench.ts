@@ -84,7 +84,8 @@ export interface Death {
 export class FakeDeadLetters implements DeadLetters {
   readonly deaths: Death[] = [];
   isLate = false;
-  readonly hasStalledTarget = false;
+  readonly isStalled = false;
+  readonly isHolding = false;
   readonly waitsFor = null;
   private isRoomy = true;
   private readonly waiting: DeadLetterSink[] = [];

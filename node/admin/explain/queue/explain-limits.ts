@@ -3,6 +3,7 @@
  */
 
 import { duration, names, share } from '../../../base/words.ts';
+import { ROUTE_PREFIX } from '../../../broker/queue/context.ts';
 import { NEARLY_FULL } from '../../objects/queue-condition.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 import { raiseLimit } from '../fixes.ts';
@@ -84,10 +85,15 @@ function expiry(queue: QueueState): Finding | null {
     : note('expires', text, evidence);
 }
 
-function heldDeadLetters({ numbers }: QueueState): Finding | null {
-  if (numbers?.deadLettersWaitFor === undefined) return null;
-  const text = `Dead letters wait for ${numbers.deadLettersWaitFor}.`;
-  return warning('dead-letters-held', text, ['they count as unacknowledged'], 'Use explain queue for that queue.');
+function heldDeadLetters({ numbers, settings }: QueueState): Finding | null {
+  const awaited = numbers?.deadLettersWaitFor;
+  if (awaited === undefined) return null;
+  const isLimited = settings.isDeadLetterKept && (settings.maxLength ?? settings.maxBytes) !== null;
+  const evidence = [`they count as unacknowledged${isLimited ? ', and towards the length limit' : ''}`];
+  const advice = awaited.startsWith(ROUTE_PREFIX)
+    ? 'Declare and bind a queue for them. To drop them instead, remove dead-letter-strategy or delete this queue.'
+    : 'Use explain queue for that queue.';
+  return warning('dead-letters-held', `Dead letters wait for ${awaited}.`, evidence, advice);
 }
 
 function deadLettering(queue: QueueState): (Finding | null)[] {
@@ -95,17 +101,21 @@ function deadLettering(queue: QueueState): (Finding | null)[] {
   if (deadLetter === null) return [];
   const { exchange, routingKey, exists, queues, cycle } = deadLetter;
   const evidence = [`set by ${originOf(queue, 'x-dead-letter-exchange')}`];
+  const noRoute = (code: string, why: string, facts: readonly string[], advice: string): Finding =>
+    settings.isDeadLetterKept
+      ? problem('dead-letters-stuck', `Dead letters stay in this queue: ${why}.`, facts, advice)
+      : problem(code, `Dead letters are lost: ${why}.`, facts, advice);
   if (!exists) {
-    const text = `Dead letters are lost: the dead-letter exchange '${exchange}' does not exist in vhost '${vhost}'.`;
-    return [problem('dead-letter-exchange-missing', text, evidence, 'Declare the exchange and bind a queue to it.')];
+    const why = `the dead-letter exchange '${exchange}' does not exist in vhost '${vhost}'`;
+    return [noRoute('dead-letter-exchange-missing', why, evidence, 'Declare the exchange and bind a queue to it.')];
   }
   const key = routingKey === null ? 'the routing key of the message' : `routing key '${routingKey}'`;
   const kept = settings.isDeadLetterKept ? ' at-least-once' : '';
   return [
     queues !== null && queues.length === 0
-      ? problem(
+      ? noRoute(
           'dead-letters-unroutable',
-          `Dead letters are lost: exchange '${exchange}' has no queue for them.`,
+          `exchange '${exchange}' has no queue for them`,
           [...evidence, `published with ${key}`],
           exchange === '' ? `Declare the queue '${routingKey}'.` : `Bind a queue to exchange '${exchange}'.`,
         )
@@ -120,7 +130,7 @@ function deadLettering(queue: QueueState): (Finding | null)[] {
           'dead-letter-cycle',
           `Dead letters come back to this queue: ${cycle.map((name) => `'${name}'`).join(' -> ')}.`,
           evidence,
-          'This is intended for retries with a delay. A message that comes back without a rejection in between is deleted, so that it does not circle for ever.',
+          `This is intended for retries with a delay. A message that comes back without a rejection in between is ${settings.isDeadLetterKept ? 'held back' : 'deleted'}, so that it does not circle for ever.`,
         ),
   ];
 }

@@ -245,8 +245,11 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
    */
   get hasWorkInFlight(): boolean {
     if (this.backupWatches !== null && this.backupWatches.leaving.size > 0) return true;
-    const hasDeadLetters = this.inTransit.count > (this.pendingCopies?.count ?? 0);
-    return hasDeadLetters || (this.settings.overflow !== 'drop-head' && !this.pendingConfirms.isEmpty);
+    return this.hasDeadLetters || (this.settings.overflow !== 'drop-head' && !this.pendingConfirms.isEmpty);
+  }
+
+  get hasDeadLetters(): boolean {
+    return this.inTransit.count > (this.pendingCopies?.count ?? 0);
   }
 
   get isAllReady(): boolean {

@@ -104,13 +104,21 @@ export class Eviction {
 
   // Limits (behaviours 128 and 134)
 
-  /** Returns whether one more message would exceed a limit, even after deliveries and expiry. */
+  /**
+   * Returns whether one more message would exceed a limit, even after deliveries and expiry. Dead letters that the
+   * strategy at-least-once holds back count too, as in RabbitMQ.
+   */
   wouldOverflow(bodyBytes: number): boolean {
-    const count = 1 + (this.contents.readyAfterCommit?.count ?? 0);
-    const bytes = bodyBytes + (this.contents.readyAfterCommit?.bytes ?? 0);
-    if (!this.isOverLimits(count, bytes)) return false;
+    if (!this.isOverLimitsWith(bodyBytes)) return false;
     this.makeRoom(this.contents.readyEnd);
-    return this.isOverLimits(count, bytes);
+    return this.isOverLimitsWith(bodyBytes);
+  }
+
+  private isOverLimitsWith(bodyBytes: number): boolean {
+    const { readyAfterCommit, settings, pendingDeadLetters, inTransit } = this.contents;
+    const held = settings.isDeadLetterKept && pendingDeadLetters.flow?.isHolding === true ? inTransit : null;
+    const count = 1 + (readyAfterCommit?.count ?? 0) + (held?.count ?? 0);
+    return this.isOverLimits(count, bodyBytes + (readyAfterCommit?.bytes ?? 0) + (held?.bytes ?? 0));
   }
 
   refuse(message: Message, duplicates: DuplicatePublishes | null): PublishOutcome {
@@ -266,6 +274,33 @@ export class Eviction {
       if (expiresAtMs !== 0 && (first === 0 || expiresAtMs < first)) first = expiresAtMs;
     }
     return first;
+  }
+
+  /**
+   * Returns whether a message may remain that had to leave as a dead letter by `timeMs`, when the queue expired. Messages
+   * that arrived later do not count, so publishers cannot keep the queue alive.
+   *
+   * The time of the queue starts again with its leader, but `MessageTime` may then have gone back. So a recovered message
+   * also counts if its whole TTL is no longer than `expiresMs`.
+   */
+  hasDeadLettersDue(timeMs: number, expiresMs: number): boolean {
+    const { inTransit, delayed, readyAfterCommit, log, settings } = this.contents;
+    const isRecovered = (item: QueuedMessage): boolean => item.position < log.recovered.nextPosition;
+    const isOld = (item: QueuedMessage): boolean => item.arrivedAtMs <= timeMs || isRecovered(item);
+    for (const item of inTransit.values()) if (isOld(item)) return true;
+    if ((delayed?.span?.firstMs ?? Number.POSITIVE_INFINITY) <= timeMs) return true;
+    const isOverflowing = settings.overflow === 'drop-head' && this.isOverLimits();
+    const isDue = (item: QueuedMessage): boolean => {
+      if (isOverflowing && isOld(item)) return true;
+      const atMs = this.expiryOf(item);
+      return atMs !== 0 && (atMs <= timeMs || (isRecovered(item) && atMs - item.arrivedAtMs <= expiresMs));
+    };
+    const uncommitted = readyAfterCommit?.peek() ?? null;
+    if (uncommitted !== null && isDue(uncommitted)) return true;
+    return this.lanes.all().some((lane) => {
+      const head = lane.peek();
+      return head === null ? !lane.isEmpty : isDue(head); // a message on disk may be due
+    });
   }
 
   /**

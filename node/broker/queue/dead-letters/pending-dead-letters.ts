@@ -22,6 +22,9 @@ import { countAtDeath } from './carried-count.ts';
 /** Maximum number of dead letters of one queue in flight, and per turn: about 20 ms of work. */
 export const DEAD_LETTERS_COUNT_MAX = 2048;
 export const DEAD_LETTERS_BYTES_MAX = 8 * 1024 * 1024;
+/** Limits of the dead letters that wait for room, and of their contents in memory. Deliveries stop above them. */
+export const WAITING_COUNT_MAX = 100_000;
+const WAITING_BYTES_MAX = 64 * 1024 * 1024;
 
 /** Callbacks to the queue. `onDeadLetterDone` is called when all targets have a message. */
 export interface DeadLetterOwner {
@@ -55,6 +58,7 @@ export class PendingDeadLetters implements DeadLetterSink {
   private readonly isReplicated: boolean;
   /** The reason of each dead letter that is not published yet, by position. */
   private readonly reasons = new LazyMap<number, DeathReason>();
+  private waitingBytes = 0;
   private begunCount = 0;
   private begunBytes = 0;
   private unpublishedBytes = 0;
@@ -71,6 +75,11 @@ export class PendingDeadLetters implements DeadLetterSink {
   /** While true, expiry and length limits wait for `onRoomForDeadLetters`. */
   get isFull(): boolean {
     return this.waiting.length > 0 || !this.hasRoom;
+  }
+
+  /** While true, consumers get no messages, because each one that they reject would take more memory. */
+  get isOverfull(): boolean {
+    return this.waiting.length >= WAITING_COUNT_MAX || this.waitingBytes >= WAITING_BYTES_MAX;
   }
 
   /** While true, expiry and length limits wait for a commit. */
@@ -109,7 +118,7 @@ export class PendingDeadLetters implements DeadLetterSink {
   private get hasRoomInFlight(): boolean {
     const { flow } = this;
     if (flow?.isOpen === false) return false;
-    if (flow?.hasStalledTarget !== true)
+    if (flow?.isStalled !== true)
       return this.begunCount < DEAD_LETTERS_COUNT_MAX && this.begunBytes < DEAD_LETTERS_BYTES_MAX;
     return (this.unpublished?.length ?? 0) < DEAD_LETTERS_COUNT_MAX && this.unpublishedBytes < DEAD_LETTERS_BYTES_MAX;
   }
@@ -145,6 +154,7 @@ export class PendingDeadLetters implements DeadLetterSink {
     if (item.storeState === StoreState.stored) item.message = null;
     this.reasons.set(item.position, reason);
     this.waiting.push(item);
+    if (item.message !== null) this.waitingBytes += item.bodyBytes;
     if (this.flow?.isOpen === false) this.flow.waitForRoom(this);
   }
 
@@ -170,7 +180,7 @@ export class PendingDeadLetters implements DeadLetterSink {
       this.unpublishedBytes -= next.bodyBytes;
       this.publish(next, this.takeReason(next));
     }
-    if (this.flow?.hasStalledTarget === true) this.owner.onRoomForDeadLetters();
+    if (this.flow?.isStalled === true) this.owner.onRoomForDeadLetters();
   }
 
   private takeReason({ position }: QueuedMessage): DeathReason {
@@ -212,6 +222,7 @@ export class PendingDeadLetters implements DeadLetterSink {
   /** Forgets all messages. The owner must also clear `inTransit`, so that later confirms are ignored. */
   clear(): void {
     this.waiting.clear();
+    this.waitingBytes = 0;
     this.unpublished = null;
     this.awaitingCommit = [];
     this.reasons.clear();
@@ -226,6 +237,7 @@ export class PendingDeadLetters implements DeadLetterSink {
     this.isBeginning = true;
     while (this.waiting.length > 0 && this.hasRoom) {
       const item = this.waiting.shift()!;
+      if (item.message !== null) this.waitingBytes -= item.bodyBytes;
       this.begin(item, this.takeReason(item));
     }
     this.isBeginning = false;

@@ -1,8 +1,11 @@
 /**
  * Decides when a queue is deleted: auto-delete after its last consumer, x-expires after a time without use (behaviour
  * 75), and queue.delete (behaviours 73, 74). Proposes the deletion to the metadata.
+ *
+ * Dead letters take several turns, and a deletion must not overtake them. An expiry waits for all that were due before
+ * it, however long that takes. Other deletions wait for a limited time, because a client waits for them.
  */
-import type { Clock } from '../../../../proto/base/clock.ts';
+import type { Clock, MessageTime } from '../../../../proto/base/clock.ts';
 import { queueText } from '../../../../proto/base/resource-text.ts';
 import { Refusal, UnmetCondition } from '../../base/refusal.ts';
 import type { Waiters } from '../consumers/waiters.ts';
@@ -11,17 +14,27 @@ import type { Queue, QueueReply, QueueReplySink, RemoveConditions } from '../que
 
 /** Delay before a failed deletion is proposed again. */
 const RETRY_MS = 1000;
+/** Longest wait of a deletion for dead letters. Requests that wait for the deletion time out later. */
+export const DEAD_LETTERS_WAIT_MS = 3000;
 
 export interface LifetimeQueue extends Queue {
   /** Makes the queue recalculate its deadlines at the end of this turn. */
   wake(): void;
   readonly waiters: Waiters;
+  readonly consumerCount: number;
+  /** True while dead letters are on their way, and nothing holds them back. */
+  readonly isSendingDeadLetters: boolean;
+  /** See `Eviction.hasDeadLettersDue`. */
+  hasDeadLettersDue(timeMs: number, expiresMs: number): boolean;
 }
 
 export class Lifetime {
   private readonly queue: LifetimeQueue;
   private readonly owner: QueueOwner;
   private readonly clock: Clock;
+  private readonly messageTime: MessageTime;
+  /** The deletions that wait for dead letters, or null if there are none. */
+  private postponed: { readonly untilMs: number; readonly steps: (() => void)[] } | null = null;
   private lastUsedMs = 0;
   private isInUse = false;
   private isAsked = false;
@@ -38,11 +51,12 @@ export class Lifetime {
     this.queue = queue;
     this.owner = context.owner;
     this.clock = context.clock;
+    this.messageTime = context.messageTime;
   }
 
   /** True while the queue is being deleted. Requests wait for the result. */
   get isEnding(): boolean {
-    return this.underWay > 0 || this.owner.hasEnded(this.queue.definition.owner);
+    return this.underWay > 0 || this.postponed !== null || this.owner.hasEnded(this.queue.definition.owner);
   }
 
   /** The name under which the messages of the deleted queue are counted. */
@@ -58,7 +72,7 @@ export class Lifetime {
 
   /** Called when the metadata has deleted the queue, or has refused to. */
   onDeleted(): void {
-    if (this.underWay === 0) this.queue.waiters.askAtEnd();
+    if (this.underWay === 0 && this.postponed === null) this.queue.waiters.askAtEnd();
   }
 
   /** Records a get, a declaration or a change of consumers. @param isInUse the queue has consumers */
@@ -91,12 +105,17 @@ export class Lifetime {
 
   /** Returns the time by which `advance` must be called. */
   deadlineMs(expiresMs: number | null): number {
+    if (this.postponed !== null) return this.queue.isSendingDeadLetters ? this.postponed.untilMs : 0;
     if (this.isAsked) return Number.POSITIVE_INFINITY;
     if (this.isRetrying || expiresMs === null || !this.mayExpire) return this.retryAtMs;
-    return this.lastUsedMs + expiresMs;
+    const atMs = this.lastUsedMs + expiresMs;
+    const nowMs = this.clock.monotonicMs();
+    // Each step of a dead letter wakes the queue, which then asks again.
+    return nowMs >= atMs && this.hasEarlierWork(nowMs, expiresMs) ? Number.POSITIVE_INFINITY : atMs;
   }
 
   advance(nowMs: number, expiresMs: number | null, isAutoDelete: boolean): void {
+    if (this.postponed !== null && nowMs >= this.deadlineMs(expiresMs)) this.endPostponement();
     if (this.isAsked) return;
     if (this.isRetrying) {
       if (nowMs < this.retryAtMs) return;
@@ -105,23 +124,44 @@ export class Lifetime {
     }
     if (expiresMs === null || !this.mayExpire) return;
     this.lastUsedMs = Math.max(this.lastUsedMs, this.owner.keptUntilMs(this.queue));
-    if (nowMs >= this.lastUsedMs + expiresMs) this.ask('expired');
+    if (nowMs >= this.lastUsedMs + expiresMs && !this.hasEarlierWork(nowMs, expiresMs)) this.ask('expired');
+  }
+
+  /** Returns whether dead letters remain that were due when the queue expired. */
+  private hasEarlierWork(nowMs: number, expiresMs: number): boolean {
+    const overdueMs = nowMs - (this.lastUsedMs + expiresMs);
+    return this.queue.hasDeadLettersDue(this.messageTime.nowMs() - overdueMs, expiresMs);
+  }
+
+  private afterDeadLetters(step: () => void): void {
+    if (this.queue.isSendingDeadLetters) {
+      this.postponed ??= { untilMs: this.clock.monotonicMs() + DEAD_LETTERS_WAIT_MS, steps: [] };
+      this.postponed.steps.push(step);
+      this.queue.wake();
+    } else step();
+  }
+
+  /** Lets the deletions go on that wait for dead letters. Also call it before the queue ends on this node. */
+  endPostponement(): void {
+    const { postponed } = this;
+    if (postponed === null) return;
+    this.postponed = null;
+    for (const step of postponed.steps) step();
+    this.onDeleted();
   }
 
   /**
    * Performs queue.delete. Answers only when all running nodes have deleted the queue. Otherwise, the client's next
    * declaration could find the queue on a node that lags.
-   * @param count the number of messages for the answer
+   * @param countOf returns the number of messages for the answer
    */
-  remove(
-    { ifUnused, ifEmpty }: RemoveConditions,
-    sink: QueueReplySink,
-    token: number,
-    isInUse: boolean,
-    count: number,
-  ): void {
+  remove(conditions: RemoveConditions, sink: QueueReplySink, token: number, countOf: () => number): void {
+    this.afterDeadLetters(() => this.removeNow(conditions, sink, token, countOf()));
+  }
+
+  private removeNow({ ifUnused, ifEmpty }: RemoveConditions, sink: QueueReplySink, token: number, count: number): void {
     const isFilled = ifEmpty && count > 0;
-    if (isFilled || (ifUnused && isInUse)) {
+    if (isFilled || (ifUnused && this.queue.consumerCount > 0)) {
       const refusal = new UnmetCondition(queueText(this.queue.definition), isFilled ? 'not empty' : 'in use');
       sink.onQueueReply(this.queue, token, { type: 'refused', refusal });
       return;
@@ -160,6 +200,11 @@ export class Lifetime {
     this.isAsked = true;
     this.isAskedAsExpired = reason === 'expired';
     this.isDeclaredAgain = false;
+    if (reason === 'expired') this.propose(reason);
+    else this.afterDeadLetters(() => this.propose(reason));
+  }
+
+  private propose(reason: 'unused' | 'expired'): void {
     this.requestDelete(reason, (failure) => {
       if (failure === null) return;
       this.isAsked = false;

@@ -1,0 +1,188 @@
+/**
+ * The strategy at-least-once keeps a dead letter in its queue until another queue has it, with limited memory and work.
+ * The queues are real. RabbitMQ 3.13.7 keeps the messages in the same situations.
+ */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { RETRY_MS, UNCHANGED_RETRY_MS } from '../../../node/broker/dead-letter/unrouted-letters.ts';
+import { PublishResult } from '../../../node/broker/front-end/session.ts';
+import { DEAD_LETTERS_COUNT_MAX } from '../../../node/broker/queue/dead-letters/pending-dead-letters.ts';
+import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
+import { Router } from '../../../node/broker/topology/router.ts';
+import { tableOf } from '../../support/queues/test-bench.ts';
+import { Client } from '../support/real-client.ts';
+import { exchangeRequest } from '../support/world.ts';
+
+const KEPT = { 'dead-letter-strategy': 'at-least-once', 'dead-letter-exchange': 'dlx', overflow: 'reject-publish' };
+const numbers = (count: number): string[] => Array.from({ length: count }, (_, i) => `${i}`);
+
+class Shop extends Client {
+  async source(policy: object = {}): Promise<LiveQueue> {
+    this.world.policies.byName.set('source', { ...KEPT, ...policy });
+    await this.declare('source');
+    return this.live('source');
+  }
+
+  live(name: string): LiveQueue {
+    return this.world.broker.topology.vhosts.get('/')!.queues.get(name)!.queue;
+  }
+
+  /** Declares the exchange, and binds a queue to it. */
+  async route(name = 'target', routingKey = 'source', values = {}): Promise<void> {
+    await this.session.declareExchange(exchangeRequest('dlx'));
+    if (name !== 'source') await this.declare(name, tableOf(values));
+    await this.session.bind({ source: 'dlx', destinationKind: 'queue', destination: name, routingKey, arguments: [] });
+  }
+
+  delete(name: string): void {
+    const { id } = this.live(name);
+    this.world.metadata.apply({ type: 'delete-queue', vhost: '/', name, id });
+  }
+
+  setPolicy(policy: object): void {
+    const { topology } = this.world.broker;
+    this.world.policies.byName.set('source', { ...policy });
+    topology.refreshQueue(topology.vhosts.get('/')!.queues.get('source')!);
+  }
+
+  expire(count: number): void {
+    for (const body of numbers(count)) this.publish('', 'source', { body, expiration: '1', deliveryMode: 2 });
+    this.world.endTurns();
+    this.pass(2);
+  }
+
+  /** Lets a round of retries begin and end. */
+  retry(): void {
+    this.pass(RETRY_MS);
+    for (let i = 0; i < 10; i++) this.pass(1);
+  }
+}
+
+const troubles: readonly (readonly [string, (shop: Shop) => Promise<unknown>, string])[] = [
+  ['its exchange is missing', async () => {}, 'their exchange does not exist'],
+  ['no binding matches', (shop) => shop.route('other', 'key'), 'their exchange has no queue for them'],
+  ['it would go round in a circle', (shop) => shop.route('source'), 'they go round in a circle'],
+];
+
+for (const [trouble, arrange, why] of troubles) {
+  test(`a dead letter waits while ${trouble}, and the queue names the route`, async () => {
+    const shop = new Shop();
+    const source = await shop.source();
+    await arrange(shop);
+    shop.expire(600);
+    shop.pass(UNCHANGED_RETRY_MS);
+    shop.retry();
+    const { unsettled, deadLettersWaitFor } = source.status();
+    assert.deepEqual(
+      [unsettled, deadLettersWaitFor],
+      [600, `a route from exchange 'dlx' with routing key 'source': ${why}`],
+    );
+    await shop.route();
+    shop.retry();
+    assert.deepEqual(shop.takeBodies(shop.live('target')), numbers(600));
+    assert.deepEqual(
+      [source.unsettledCount, source.status().deadLettersWaitFor, source.counters.deadLettersLost],
+      [0, undefined, 0],
+    );
+  });
+}
+
+test('a dead letter outlasts a target that is deleted before it has stored it', async () => {
+  for (const state of ['full', 'writing']) {
+    const shop = new Shop();
+    const source = await shop.source();
+    await shop.route('target', 'source', state === 'full' ? { 'x-max-length': 0, 'x-overflow': 'reject-publish' } : {});
+    if (state === 'full') shop.expire(3);
+    else {
+      for (const body of numbers(3)) shop.publish('', 'source', { body, expiration: '0', deliveryMode: 2 });
+      source.counts({ onQueueReply() {} }, 1); // expires them within this turn
+    }
+    assert.equal(source.unsettledCount, 3, state);
+    shop.delete('target');
+    shop.retry();
+    await shop.route();
+    shop.retry();
+    assert.deepEqual(shop.takeBodies(shop.live('target')), numbers(3), state);
+  }
+});
+
+test('a dead letter that one target has is not repeated when another target is deleted', async () => {
+  const shop = new Shop();
+  const source = await shop.source();
+  await shop.route();
+  await shop.route('full', 'source', { 'x-max-length': 0, 'x-overflow': 'reject-publish' });
+  shop.expire(1);
+  shop.delete('full');
+  shop.retry();
+  assert.deepEqual([shop.takeBodies(shop.live('target')), source.unsettledCount], [['0'], 0]);
+});
+
+test('a policy redirects waiting dead letters, or drops them if it ends the strategy', async () => {
+  for (const [policy, arrived] of [
+    [{ ...KEPT, 'dead-letter-exchange': '', 'dead-letter-routing-key': 'target' }, 3],
+    [{ 'dead-letter-exchange': 'dlx' }, 0],
+  ] as const) {
+    const shop = new Shop();
+    const source = await shop.source();
+    await shop.declare('target');
+    shop.expire(3);
+    shop.setPolicy(policy);
+    shop.retry();
+    assert.deepEqual(
+      [shop.live('target').readyCount, source.counters.deadLettersLost, source.unsettledCount],
+      [arrived, 3 - arrived, 0],
+    );
+  }
+});
+
+test('waiting dead letters are routed again only once a minute while no route changes', async (context) => {
+  const shop = new Shop();
+  await shop.source();
+  await shop.route('other', 'key');
+  shop.expire(10);
+  const { mock } = context.mock.method(Router.prototype, 'route');
+  for (let ms = 0; ms < 2 * UNCHANGED_RETRY_MS; ms += RETRY_MS) shop.pass(RETRY_MS);
+  assert.equal(mock.callCount(), 2 * 10);
+});
+
+test('dead letters without a route do not stop the messages behind them', async () => {
+  const shop = new Shop();
+  const source = await shop.source();
+  shop.expire(DEAD_LETTERS_COUNT_MAX + 100);
+  shop.publish('', 'source', { body: 'alive' });
+  assert.deepEqual(shop.takeBodies(source), ['alive']);
+});
+
+test('above the limit of the node, further messages stay ready, and all arrive later', async () => {
+  const shop = new Shop({ keptBytesMax: 100_000 });
+  const source = await shop.source();
+  shop.expire(1000);
+  shop.retry();
+  assert.ok(source.unsettledCount < 130 && source.readyCount === 1000 - source.unsettledCount);
+  await shop.route();
+  shop.retry();
+  shop.retry();
+  assert.deepEqual(shop.takeBodies(shop.live('target')), numbers(1000));
+});
+
+test('a deleted source frees the memory of its dead letters', async () => {
+  const shop = new Shop({ keptBytesMax: 100_000 });
+  await shop.source();
+  shop.expire(1000);
+  const { unsettledCount } = shop.live('source');
+  shop.delete('source');
+  const source = await shop.source();
+  shop.retry();
+  shop.expire(1000);
+  assert.equal(source.unsettledCount, unsettledCount);
+});
+
+test('waiting dead letters count towards the length limit', async () => {
+  const shop = new Shop();
+  await shop.source({ 'max-length': 3 });
+  shop.expire(3);
+  assert.equal(shop.publish('', 'source'), PublishResult.rejected);
+  await shop.route();
+  shop.retry();
+  assert.equal(shop.publish('', 'source'), PublishResult.accepted);
+});
