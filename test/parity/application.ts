@@ -6,7 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { ConfirmChannel, ConsumeMessage, Message, Options } from 'amqplib';
 import { Client } from './client.ts';
 import { type Incident, Ledger, type Outcome } from './ledger.ts';
-import type { QueueCase } from './queues.ts';
+import { promisesNoLoss, type QueueCase } from './queues.ts';
 
 const EXCHANGE = 'amq.direct';
 /** The time between two messages. The load is light, because the subject is what happens, and not how often. */
@@ -44,12 +44,18 @@ export class Application {
     this.queue = queue;
     this.urls = urls;
     this.log = (text) => log(`${queue.name} ${text}`);
-    this.names = queue.feature === 'dead-letters' ? [`${queue.name}.delay`, queue.name] : [queue.name];
+    const isDelayed = queue.feature === 'dead-letters' || promisesNoLoss(queue);
+    this.names = isDelayed ? [`${queue.name}.delay`, queue.name] : [queue.name];
     this.declaredNames = queue.life === 'exclusive' ? [] : this.names;
   }
 
   get isReady(): boolean {
     return this.clients.every(({ channel }) => channel !== null);
+  }
+
+  /** Dead letters that have waited for their route can follow the last message. */
+  get isDrained(): boolean {
+    return this.ledger.isLastDelivered && (!promisesNoLoss(this.queue) || this.outcome().lost === 0);
   }
 
   /** Creates the queues through their leader's node. Each gets a binding that no client declares again. */
@@ -199,6 +205,7 @@ export class Application {
         } else this.receive(channel, message, consumer);
       };
       await this.declare(channel);
+      if (this.queue.feature === 'late-route') await channel.bindQueue(name, EXCHANGE, deadKeyOf(this.queue));
       const source = life === 'exclusive' ? await this.declareExclusive(channel) : name;
       if (life === 'exclusive' && channelCount > 1) this.note('vanished');
       await channel.prefetch(consumers === 'slow' || consumers === 'backlog' ? 1 : PREFETCH);
@@ -238,9 +245,18 @@ export class Application {
   }
 }
 
+function deadKeyOf({ name, feature }: QueueCase): string {
+  return feature === 'late-route' ? `${name}.late` : name;
+}
+
 function optionsOf(queue: QueueCase, name: string): Options.AssertQueue {
   const { copies, life, feature } = queue;
-  const delaying = { 'x-message-ttl': TTL_MS, 'x-dead-letter-exchange': EXCHANGE };
+  const delaying = {
+    'x-message-ttl': TTL_MS,
+    'x-dead-letter-exchange': EXCHANGE,
+    'x-dead-letter-routing-key': deadKeyOf(queue),
+    ...(promisesNoLoss(queue) && { 'x-dead-letter-strategy': 'at-least-once', 'x-overflow': 'reject-publish' }),
+  };
   return {
     durable: life === 'durable' || life === 'expires',
     autoDelete: life === 'auto-delete',
@@ -249,7 +265,7 @@ function optionsOf(queue: QueueCase, name: string): Options.AssertQueue {
       ...(life === 'expires' && { 'x-expires': EXPIRES_MS }),
       ...(feature === 'priorities' && { 'x-max-priority': 2 }),
       ...(feature === 'single-active' && { 'x-single-active-consumer': true }),
-      ...(name !== queue.name && { ...delaying, 'x-dead-letter-routing-key': queue.name }),
+      ...(name !== queue.name && delaying),
     },
   };
 }

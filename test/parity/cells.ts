@@ -3,12 +3,13 @@
  */
 import { type BystanderCase, bystanderCases } from './bystanders/cases.ts';
 import type { Event } from './events.ts';
-import { type QueueCase, queueCases } from './queues.ts';
+import { promisesNoLoss, type QueueCase, queueCases } from './queues.ts';
 
 export type Case = QueueCase | BystanderCase;
 
 export const isBystander = (one: Case): one is BystanderCase => 'shares' in one;
 export const isQueue = (one: Case): one is QueueCase => !isBystander(one);
+export const needsRecording = (one: Case): boolean => !(isQueue(one) && promisesNoLoss(one));
 
 export function casesOf({ nodeCount, strikesSeveral }: Event): readonly Case[] {
   // With two nodes, all modes of mirroring give the same copies.

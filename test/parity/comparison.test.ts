@@ -13,6 +13,7 @@ const NO_ACKS = 'all-synced@2.durable.plain.persistent@3.no-acks@1';
 const TWO_COPIES = 'exactly-always@2.durable.plain.persistent@3.none';
 const IN_MEMORY = 'all-always@1.not-durable.plain.transient@3.none';
 const QUORUM = 'quorum@1.durable.plain.persistent@3.none';
+const QUORUM_NO_ACKS = 'quorum@1.expires.single-active.persistent@1.no-acks@3@2';
 const DEAD_LETTERS = 'quorum@2.durable.dead-letters.persistent@2.none';
 const CLASSIC_DEAD_LETTERS = 'exactly-synced@1.durable.dead-letters.transient@3.none';
 const BOTH_SIDES = 'quorum@1.durable.plain.persistent@3.slow@1@3';
@@ -41,6 +42,15 @@ const cases: readonly Case[] = [
   ['a better outcome passes', 'kill', ONE_COPY, {}, { lost: 9, nacked: 9, confirmWait: 30 }, []],
   ['one repeated message after a kill is luck', 'kill', ONE_COPY, { repeated: 1 }, {}, []],
   ['one stored message that is lost is never luck', 'pause-then-kill', TWO_COPIES, { lost: 1 }, {}, ['lost']],
+  [
+    'a quorum queue loses no dead letter, even if RabbitMQ does',
+    'kill',
+    DEAD_LETTERS,
+    { lost: 1 },
+    { lost: 1 },
+    ['lost'],
+  ],
+  ['nor does it lose a delivery without an ack', 'kill', QUORUM_NO_ACKS, { lost: 1 }, {}, ['lost']],
   ['a mirrored queue in memory loses nothing', 'kill', IN_MEMORY, { lost: 1, vanished: 1 }, {}, ['lost', 'vanished']],
   ['a queue that must end may take a message along', 'stop', IN_MEMORY, { lost: 2, vanished: 1 }, { vanished: 1 }, []],
   ['a delivery without an ack may end with its node', 'kill', NO_ACKS, { lost: 1 }, {}, []],

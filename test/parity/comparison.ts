@@ -4,6 +4,7 @@
  * A kind of outcome that RabbitMQ does not have is worse, however small. The exceptions are the few messages that are
  * in transit when a process or a connection ends, because RabbitMQ may have been lucky in each of its runs.
  * Where RabbitMQ has that kind too, the count depends on timing, and Warren may have twice as many.
+ * A quorum queue may lose no confirmed message, whatever RabbitMQ does.
  */
 import { PREFETCH, PUBLISH_MS } from './application.ts';
 import { type Case, isBystander, isQueue } from './cells.ts';
@@ -134,6 +135,7 @@ export function compare(cell: Cell, warren: Outcome, rabbit: Outcome, extraNoise
 }
 
 function limitOf({ event, queue }: Cell, measure: Measure, rabbit: Outcome, extraNoise: number): number {
+  if (measure === 'lost' && isQueue(queue) && queue.copies === 'quorum') return 0;
   // A message that is late, refused, marked or repeated is better than one that is lost.
   const lost = rabbit.lost > IN_TRANSIT ? rabbit.lost : 0;
   const luck = event.interrupts && isQueue(queue) ? luckOf({ event, queue }, measure, rabbit) : 0;

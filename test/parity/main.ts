@@ -13,7 +13,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
-import { type Case, casesOf } from './cells.ts';
+import { type Case, casesOf, needsRecording } from './cells.ts';
 import { type Event, events } from './events.ts';
 import { REFERENCE_VERSION } from './nodes.ts';
 import { formatRecording, type Outcomes, parseRecording, type Recording, withRun } from './recording.ts';
@@ -101,7 +101,9 @@ async function record(): Promise<void> {
   const runs = Array.from({ length: runCount }, (_, round) =>
     chosen.map(({ event, cases }) => ({
       event,
-      cases: cases.filter(({ name }) => (former[event.name]?.[name]?.runs ?? 0) + round < runCount),
+      cases: cases
+        .filter(needsRecording)
+        .filter(({ name }) => (former[event.name]?.[name]?.runs ?? 0) + round < runCount),
     })),
   );
   const needed = runs.flat().filter(({ cases }) => cases.length > 0);

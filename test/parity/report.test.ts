@@ -34,3 +34,11 @@ test('a busy machine excuses a wait, but no loss', () => {
   assert.equal(judged(BYSTANDER, { gap: 4 }, NOTHING, 5).verdict, 'passed');
   assert.equal(judged(QUORUM, { lost: 1 }, NOTHING, 5).verdict, 'WORSE');
 });
+
+test('a queue with at-least-once needs no recording, and may lose nothing', () => {
+  const name = 'quorum@1.durable.late-route.persistent@3.none';
+  assert.deepEqual(
+    [{ repeated: 9 }, { lost: 1 }, { vanished: 1 }].map((outcome) => judged(name, outcome, null).verdict),
+    ['passed', 'WORSE', 'WORSE'],
+  );
+});

@@ -1,8 +1,9 @@
 /**
  * Gives each cell of a run one verdict, and puts the verdicts into words. Only a cell that is no worse than its recording
- * has passed: one that a deliberate difference excuses, or that has no recording, is counted apart.
+ * has passed: one that a deliberate difference excuses, or that has no recording, is counted apart. A queue with the
+ * strategy at-least-once needs no recording: it passes if it has lost nothing.
  */
-import { type Case, isBystander } from './cells.ts';
+import { type Case, isBystander, needsRecording } from './cells.ts';
 import { compare } from './comparison.ts';
 import type { Event } from './events.ts';
 import type { Outcome } from './ledger.ts';
@@ -32,6 +33,8 @@ export function judge(result: Result, extraNoise = 0): Judged {
     verdict,
     line: `${verdict} ${event.name} ${text}`,
   });
+  if (!needsRecording(queue))
+    return judged(warren.lost + warren.vanished === 0 ? 'passed' : 'WORSE', formatCell(queue.name, warren));
   if (rabbit === null) return judged('unrecorded', formatCell(queue.name, warren));
   const excesses = compare(result, warren, rabbit, extraNoise);
   if (excesses.length === 0)

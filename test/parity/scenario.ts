@@ -66,7 +66,7 @@ export async function runScenario(
   for (const application of applications) application.finish(startMs);
   await untilAll(applications, RECOVERY_MS, ({ isReady, ledger }) => isReady && ledger.isAllConfirmed);
   for (const application of applications) application.createMessage();
-  await untilAll(applications, RECOVERY_MS, ({ ledger }) => ledger.isLastDelivered);
+  await untilAll(applications, RECOVERY_MS, ({ isDrained }) => isDrained);
   await delay(STRAGGLER_MS);
   log('== the clients have finished');
   // The waits show the fault of a queue that never answers.

@@ -32,7 +32,9 @@ function valuesOf(queue: QueueCase): readonly string[] {
 }
 
 test('each possible pair of values has a queue', () => {
-  const rows = queueCases.filter(({ name }) => !/slow|backlog|exclusive/.test(name)).map(valuesOf);
+  const rows = queueCases
+    .filter(({ name }) => !/slow|backlog|exclusive|at-least-once|late-route/.test(name))
+    .map(valuesOf);
   const columns = rows[0]!.map((_, i) => [...new Set(rows.map((row) => row[i]!))]);
   const pairs = columns.flatMap((ones, i) =>
     ones.flatMap((one) => columns.slice(i + 1).flatMap((others) => others.map((other) => [one, other]))),
