@@ -19,6 +19,7 @@ export interface MetadataView {
   queuesOf(vhost: string): Iterable<MetadataTables['queues']>;
   exchangesOf(vhost: string): Iterable<MetadataTables['exchanges']>;
   queueCount(vhost: string): number;
+  exclusiveQueuesOf(nodeId: string, connectionId: string): Iterable<MetadataTables['queues']>;
 }
 
 /** Returns the number of queues in all vhosts, without internal queues. */

@@ -102,6 +102,10 @@ export class MetadataState {
     return this.queuesByVhost.rows(vhost);
   }
 
+  exclusiveQueuesOf(nodeId: string, connectionId: string): Iterable<MetadataTables['queues']> {
+    return this.queuesByConnection.rows(groupKey(nodeId, connectionId));
+  }
+
   exchangesOf(vhost: string): Iterable<MetadataTables['exchanges']> {
     return this.exchangesByVhost.rows(vhost);
   }

@@ -84,6 +84,11 @@ export class NotifiedView implements MetadataView {
     return this.group('queues', this.state.queuesOf(vhost), (row) => row.vhost === vhost && !isInternalQueue(row));
   }
 
+  exclusiveQueuesOf(nodeId: string, connectionId: string): Iterable<MetadataTables['queues']> {
+    const rows = this.state.exclusiveQueuesOf(nodeId, connectionId);
+    return this.group('queues', rows, ({ owner }) => owner?.nodeId === nodeId && owner.connectionId === connectionId);
+  }
+
   exchangesOf(vhost: string): Iterable<MetadataTables['exchanges']> {
     return this.group('exchanges', this.state.exchangesOf(vhost), (row) => row.vhost === vhost);
   }

@@ -209,7 +209,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       seed: hashSeed,
     });
     const topology = this.topology;
-    const ended = new EndedConnections(clock, deadlines, metadata, nodeId);
+    const ended = new EndedConnections(clock, deadlines, metadata, topology, nodeId);
     const owner = new MetadataQueueOwner(metadata, ended, parts.onNote, () => this.unserved.recoveredAtMs);
     this.unserved = new UnservedClients({
       clock,

@@ -4,10 +4,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PublishResult } from '../../node/broker/front-end/session.ts';
+import { DEAD_LETTERS_COUNT_MAX } from '../../node/broker/queue/dead-letters/pending-dead-letters.ts';
 import type { QueueReply } from '../../node/broker/queue/queue.ts';
+import { SettleOutcome } from '../../node/broker/queue/queue.ts';
 import type { FieldTable, FieldValue } from '../../proto/amqp091/field-table.ts';
 import { decodeProperties } from '../../proto/amqp091/properties.ts';
+import { FakeConsumer, SUBSCRIBE_DEFAULTS, tableOf } from '../support/queues/test-bench.ts';
 import { Client } from './support/real-client.ts';
+import { queueRequest } from './support/world.ts';
 
 const text = (v: string): FieldValue => ({ t: 'S', v });
 
@@ -114,4 +118,22 @@ test('a deleted queue is gone for its publishers at once', async () => {
   client.world.endTurns();
   assert.deepEqual(replies, [{ type: 'removed', count: 0 }]);
   assert.equal(client.publish('', 'q'), PublishResult.unroutable);
+});
+
+test('an exclusive queue ends with its connection only after its dead letters', async () => {
+  const client = new Client();
+  const target = await client.declare('target');
+  const owner = client.world.session();
+  const table = tableOf({ 'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': 'target' });
+  const queue = await owner.declareQueue(queueRequest('own', { isExclusive: true, arguments: table }));
+  const count = DEAD_LETTERS_COUNT_MAX + 1;
+  for (let i = 0; i < count; i++) client.publish('', 'own');
+  const consumer = new FakeConsumer();
+  queue.subscribe({ ...SUBSCRIBE_DEFAULTS, holder: 1 }, consumer, { onQueueReply() {} }, 1);
+  client.world.endTurns();
+  for (const { epoch, position } of consumer.deliveries) queue.settle(1, epoch, position, SettleOutcome.reject);
+  const closed = owner.close();
+  client.pass(1);
+  await closed;
+  assert.deepEqual([client.takeBodies(target).length, await client.session.findQueue('own')], [count, null]);
 });

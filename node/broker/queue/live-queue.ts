@@ -32,6 +32,8 @@ export interface LiveQueue extends Queue {
    * @param isDeclared the declaration is not passive, so it would have created the queue
    */
   touch(isDeclared?: boolean): void;
+  /** Returns null if no dead letters are on their way. The promise resolves after them, or after a time limit. */
+  whenDeadLettersSent?(): Promise<void> | null;
 }
 
 /** What the clients' side of a replicated queue may ask of its leader directly, if both are on this node. */

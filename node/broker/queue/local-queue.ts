@@ -454,6 +454,10 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     return this.contents.hasDeadLetters && this.contents.pendingDeadLetters.flow?.isHolding !== true;
   }
 
+  whenDeadLettersSent(): Promise<void> | null {
+    return this.isSendingDeadLetters ? new Promise((resolve) => this.lifetime.afterDeadLetters(resolve)) : null;
+  }
+
   hasDeadLettersDue(timeMs: number, expiresMs: number): boolean {
     if (this.settings.deadLetterExchange === null) return false;
     return this.released.isRequeuing || this.contents.eviction.hasDeadLettersDue(timeMs, expiresMs);

@@ -38,6 +38,9 @@ export class TestView implements MetadataView {
   queuesOf(): never[] {
     return [];
   }
+  exclusiveQueuesOf(): never[] {
+    return [];
+  }
   exchangesOf(): never[] {
     return [];
   }

@@ -51,6 +51,16 @@ for (const [name, happen] of Object.entries(events)) {
   });
 }
 
+test('a pause does not count as time without use, so a job that follows its declaration still arrives', () => {
+  const bench = filled({ arguments: DELAY }, 0);
+  const pausedAtMs = bench.clock.nowMs;
+  Object.assign(bench.clock, { pausedMsSince: (ms: number) => (ms <= pausedAtMs ? 5000 : 0) });
+  bench.clock.nowMs += 5000;
+  bench.advance(0);
+  bench.publish('job');
+  assert.equal(deathsAtDeletion(bench), 1);
+});
+
 test('a queue expires only when the targets have its dead letters', () => {
   const bench = filled({ arguments: DELAY }, 3);
   bench.deadLetters.isLate = true;

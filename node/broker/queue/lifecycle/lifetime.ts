@@ -5,7 +5,7 @@
  * Dead letters take several turns, and a deletion must not overtake them. An expiry waits for all that were due before
  * it, however long that takes. Other deletions wait for a limited time, because a client waits for them.
  */
-import type { Clock, MessageTime } from '../../../../proto/base/clock.ts';
+import { type Clock, dueMs, type MessageTime } from '../../../../proto/base/clock.ts';
 import { queueText } from '../../../../proto/base/resource-text.ts';
 import { Refusal, UnmetCondition } from '../../base/refusal.ts';
 import type { Waiters } from '../consumers/waiters.ts';
@@ -108,10 +108,10 @@ export class Lifetime {
     if (this.postponed !== null) return this.queue.isSendingDeadLetters ? this.postponed.untilMs : 0;
     if (this.isAsked) return Number.POSITIVE_INFINITY;
     if (this.isRetrying || expiresMs === null || !this.mayExpire) return this.retryAtMs;
-    const atMs = this.lastUsedMs + expiresMs;
+    const atMs = dueMs(this.clock, this.lastUsedMs, expiresMs);
     const nowMs = this.clock.monotonicMs();
     // Each step of a dead letter wakes the queue, which then asks again.
-    return nowMs >= atMs && this.hasEarlierWork(nowMs, expiresMs) ? Number.POSITIVE_INFINITY : atMs;
+    return nowMs >= atMs && this.hasEarlierWork(nowMs - atMs, expiresMs) ? Number.POSITIVE_INFINITY : atMs;
   }
 
   advance(nowMs: number, expiresMs: number | null, isAutoDelete: boolean): void {
@@ -124,16 +124,17 @@ export class Lifetime {
     }
     if (expiresMs === null || !this.mayExpire) return;
     this.lastUsedMs = Math.max(this.lastUsedMs, this.owner.keptUntilMs(this.queue));
-    if (nowMs >= this.lastUsedMs + expiresMs && !this.hasEarlierWork(nowMs, expiresMs)) this.ask('expired');
+    const overdueMs = nowMs - dueMs(this.clock, this.lastUsedMs, expiresMs);
+    if (overdueMs >= 0 && !this.hasEarlierWork(overdueMs, expiresMs)) this.ask('expired');
   }
 
   /** Returns whether dead letters remain that were due when the queue expired. */
-  private hasEarlierWork(nowMs: number, expiresMs: number): boolean {
-    const overdueMs = nowMs - (this.lastUsedMs + expiresMs);
+  private hasEarlierWork(overdueMs: number, expiresMs: number): boolean {
     return this.queue.hasDeadLettersDue(this.messageTime.nowMs() - overdueMs, expiresMs);
   }
 
-  private afterDeadLetters(step: () => void): void {
+  /** Runs a step of a deletion when the dead letters have left, or after a time limit. */
+  afterDeadLetters(step: () => void): void {
     if (this.queue.isSendingDeadLetters) {
       this.postponed ??= { untilMs: this.clock.monotonicMs() + DEAD_LETTERS_WAIT_MS, steps: [] };
       this.postponed.steps.push(step);
