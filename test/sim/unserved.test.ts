@@ -169,6 +169,25 @@ test('after a gap, a passive declaration waits only if it would be refused, and 
   assert.deepEqual(answers, ['jobs exists', 'new exists', 'none is missing']);
 });
 
+for (const [what, fail] of [
+  ['has crashed', (_: Backlog, node: SimNode) => node.kill()],
+  ['is silent', (life: Backlog, node: SimNode) => life.cutOff(node)],
+] as const) {
+  test(`one of two nodes keeps the clients of its own queue while the mirror's node ${what}`, async () => {
+    const life = await Backlog.begin(MIRRORED, 0, 2);
+    const { world, leader: node } = life;
+    const other = life.others[0]!;
+    await life.declare({ ...SINGLE, name: 'there' }, other);
+    const closed = connect(life, node, { consumer: consume('jobs'), there: consume('there') });
+    await world.live(500);
+    fail(life, other);
+    await world.live(3000);
+    const publishers = connect(life, node, { publisher: publish('jobs') });
+    await world.live(63_000);
+    assert.deepEqual([publishers, closed], [[], other.isRunning ? ['there'] : []]);
+  });
+}
+
 test('after a long partition, only the publishes arrive that no client will repeat', async () => {
   const life = await Backlog.begin(QUORUM, 0);
   const { world, leader: node } = life;

@@ -517,12 +517,14 @@ export class QueueWriter
    * See `Waiter`. A queue that ends with this node confirms without other nodes. But a node that is cut off closes its
    * consumers, so it must close the publishers too. Their confirmed messages would otherwise be lost.
    */
-  waitingFor(waitsForNodes: (queue: Queue) => boolean): number | null {
-    for (const { destination } of this.targets.values()) {
-      const isLocal = destination.queue.waitsForNodes === undefined;
-      if (isLocal && !destination.isGone && waitsForNodes(destination.queue)) return 0;
+  waitingFor(isServedElsewhere: (queue: Queue) => boolean): number | null {
+    let isWaiting = false;
+    for (const { destination, pendingCount } of this.targets.values()) {
+      if (destination.isGone || !isServedElsewhere(destination.queue)) continue;
+      if (destination.queue.waitsForNodes === undefined) return 0;
+      isWaiting ||= pendingCount > 0;
     }
-    return this.tracker.oldestToken;
+    return isWaiting ? this.tracker.oldestToken : null;
   }
 
   /** Only a client that gets the result of every message knows what to repeat. A transaction must stay whole. */
