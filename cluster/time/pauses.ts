@@ -6,18 +6,16 @@
  * tick counts as paused. Source: docs/internals/architecture.md, "Time limits of clients".
  */
 import type { Clock } from '../../proto/base/clock.ts';
+import { Intervals } from '../../proto/base/intervals.ts';
 
 /** Interval of `tick`. */
 export const PAUSES_TICK_MS = 250;
 /** Shorter delays of the timer are normal on a busy node. */
 const DELAY_MS_MIN = 200;
-/** Number of remembered pauses. They add up to more than seven minutes. */
-export const PAUSES_MAX = 1000;
 
 export class Pauses {
   private readonly clock: Clock;
-  /** Oldest first. */
-  private readonly pauses: { readonly startMs: number; readonly endMs: number }[] = [];
+  private readonly pauses = new Intervals();
   /** The last time at which the process is known to have run. Infinity before the first tick. */
   private ranAtMs = Number.POSITIVE_INFINITY;
 
@@ -32,19 +30,14 @@ export class Pauses {
   /** Returns for how long the process has been paused since this monotonic time. */
   msSince(sinceMs: number): number {
     this.notePause(); // other timers and input can come before the late tick
-    let pausedMs = 0;
-    for (let i = this.pauses.length - 1; i >= 0 && this.pauses[i]!.endMs > sinceMs; i--) {
-      const { startMs, endMs } = this.pauses[i]!;
-      pausedMs += endMs - Math.max(startMs, sinceMs);
-    }
-    return pausedMs;
+    return this.pauses.msSince(sinceMs);
   }
 
   /** Records a pause that has just ended, if there is one. Returns the current time. */
   private notePause(): number {
     const nowMs = this.clock.monotonicMs();
     if (nowMs - this.ranAtMs < PAUSES_TICK_MS + DELAY_MS_MIN) return nowMs;
-    if (this.pauses.push({ startMs: this.ranAtMs, endMs: nowMs }) > PAUSES_MAX) this.pauses.shift();
+    this.pauses.add(this.ranAtMs, nowMs);
     this.ranAtMs = nowMs;
     return nowMs;
   }

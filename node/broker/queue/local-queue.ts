@@ -112,7 +112,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     this.scheduler = new Scheduler(this.contents.settings.isSingleActive);
     this.scheduler.setReplacesActive(this.settings.behaviour.replacesActive);
     this.lifetime = new Lifetime(this, context);
-    this.timers = new QueueTimers(this, context.deadlines);
+    this.timers = new QueueTimers(this, context);
     this.waiters = new Waiters(this, context.deadlines);
     this.dispatcher = new Dispatcher(this, this.timers, context);
   }

@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { PAUSES_MAX, PAUSES_TICK_MS } from '../../../cluster/time/pauses.ts';
+import { PAUSES_TICK_MS } from '../../../cluster/time/pauses.ts';
 import { SharedClock } from '../../../cluster/time/shared-clock.ts';
 import { ClientTimers, every } from '../../../node/base/timers.ts';
+import { INTERVALS_MAX } from '../../../proto/base/intervals.ts';
 
 /** A process whose timers run late, but in their order, after a pause. */
 class Machine {
@@ -51,8 +52,8 @@ test('only the pauses after a time count, also one that no tick has seen yet', a
 
 test('the oldest pauses are forgotten', () => {
   const machine = new Machine();
-  for (let i = 0; i < PAUSES_MAX + 5; i++) machine.skip(1000);
-  assert.equal(machine.clock.pausedMsSince(0), PAUSES_MAX * 1000);
+  for (let i = 0; i < INTERVALS_MAX + 5; i++) machine.skip(1000);
+  assert.equal(machine.clock.pausedMsSince(0), INTERVALS_MAX * 1000);
 });
 
 test('a time limit ends after its running time, and a heartbeat is sent at once after a pause', async () => {

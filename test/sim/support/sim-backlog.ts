@@ -37,8 +37,8 @@ export class Reader extends FakeConsumer {
     return this;
   }
 
-  consume(prefetch = 0, isAutoAck = false): this {
-    const request = { ...SUBSCRIBE_DEFAULTS, holder: this.holder, isAutoAck, prefetch };
+  consume(prefetch = 0, isAutoAck = false, ackTimeoutMs = 0): this {
+    const request = { ...SUBSCRIBE_DEFAULTS, holder: this.holder, isAutoAck, prefetch, ackTimeoutMs };
     return this.ask((queue, sink, token) => queue.subscribe(request, this, sink, token));
   }
 

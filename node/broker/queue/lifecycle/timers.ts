@@ -3,9 +3,11 @@
  * messages out of the socket chunks in which they arrived.
  */
 
-import type { DeadlineItem, Deadlines } from '../../base/deadlines.ts';
+import { dueMs } from '../../../../proto/base/clock.ts';
+import type { DeadlineItem } from '../../base/deadlines.ts';
 import type { Holder, Unsettled } from '../consumers/unsettled.ts';
 import type { Contents } from '../contents/contents.ts';
+import type { QueueContext } from '../context.ts';
 import { FULL_CHECK_MS } from '../publishes/flow.ts';
 import type { Lifetime } from './lifetime.ts';
 
@@ -24,7 +26,7 @@ export interface TimedQueue extends DeadlineItem {
 
 export class QueueTimers {
   private readonly queue: TimedQueue;
-  private readonly deadlines: Deadlines;
+  private readonly context: Pick<QueueContext, 'clock' | 'deadlines'>;
   /** The deadline that is currently set. */
   private wantedMs = NEVER;
   private timeoutCheckMs = NEVER;
@@ -34,9 +36,9 @@ export class QueueTimers {
   private ownedBelow: number;
   private sweepUntil = 0;
 
-  constructor(queue: TimedQueue, deadlines: Deadlines) {
+  constructor(queue: TimedQueue, context: QueueTimers['context']) {
     this.queue = queue;
-    this.deadlines = deadlines;
+    this.context = context;
     this.ownedBelow = queue.contents.nextPosition;
   }
 
@@ -70,7 +72,7 @@ export class QueueTimers {
     if (atMs >= this.wantedMs && this.wantedMs > nowMs) return;
     if (atMs === this.wantedMs) return;
     this.wantedMs = atMs;
-    this.deadlines.set(this.queue, atMs);
+    this.context.deadlines.set(this.queue, atMs);
   }
 
   advance(nowMs: number): void {
@@ -81,7 +83,7 @@ export class QueueTimers {
   }
 
   stop(): void {
-    this.deadlines.set(this.queue, NEVER);
+    this.context.deadlines.set(this.queue, NEVER);
   }
 
   private checkTimeouts(nowMs: number): void {
@@ -89,8 +91,9 @@ export class QueueTimers {
     for (const holder of [...this.queue.unsettled.all()]) {
       const oldestMs = holder.oldestDeliveryMs;
       if (oldestMs === null) continue;
-      if (oldestMs + holder.timeoutMs > nowMs) {
-        this.watchTimeout(oldestMs + holder.timeoutMs);
+      const untilMs = dueMs(this.context.clock, oldestMs, holder.timeoutMs);
+      if (untilMs > nowMs) {
+        this.watchTimeout(untilMs);
         continue;
       }
       // The consumer gets no deliveries until the next `setFlow`.
