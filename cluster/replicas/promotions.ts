@@ -13,7 +13,7 @@
  * leases expired, so that no member can still confirm a message. It also waits for members that are only silent.
  *
  * A queue that is not durable loses its members with their processes. Any replica that has a part of its log then
- * leads. If there is none, the queue is deleted.
+ * leads. If there is none, and no replica is only silent, the queue is deleted.
  *
  * Source: docs/internals/replication.md, rules 37 to 42, 53.
  */
@@ -176,7 +176,8 @@ export class Promotions implements FrameHandler {
     const { vhost, name, id, epoch, replication } = queue;
     const ref = { vhost, name, id };
     if (best === null) {
-      const isOver = !queue.isDurable && replication.inSync.length === 0;
+      const mayReturn = replication.replicas.some(({ nodeId }) => isOnlySilent(view, nodeId));
+      const isOver = !queue.isDurable && replication.inSync.length === 0 && !mayReturn;
       return isOver && (areLate || this.haveAllReported(queue, reports)) ? { type: 'delete-queue', ...ref } : null;
     }
     const { nodeId: to, incarnation, isSyncOpen } = best;

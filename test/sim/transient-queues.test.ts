@@ -233,6 +233,18 @@ test('an incomplete replica leads when the complete ones have ended, and consume
   assert.equal(world.definitionOf(PAIR.name)!.replication!.loss?.nodeName, 'b@h');
 });
 
+test('a queue waits for an incomplete replica that is only silent', async () => {
+  const life = await Backlog.begin({ ...PAIR, policy: { ...PAIR.policy, 'ha-min-in-sync': 1 } }, 10, 5);
+  const { world, nodes } = life;
+  nodes[1]!.pause();
+  await life.until(() => recordOf(life)!.inSync.length === 1);
+  nodes[0]!.kill();
+  await world.live(10_000);
+  assert.notEqual(world.definitionOf(PAIR.name), null);
+  nodes[1]!.resume();
+  assert.deepEqual((await life.read(nodes[2]!, 10)).bodies, numbers(0, 10));
+});
+
 test('a queue ends when no replica has kept running', async () => {
   const life = await Backlog.begin(TRANSIENT, 10);
   for (const node of life.nodes) node.kill();
