@@ -260,10 +260,13 @@ export class Cutover {
     }
   }
 
-  /** A quorum queue does not know the flag `ifEmpty`. No client is connected. */
+  /** A quorum queue does not know the flag `ifEmpty`, and counts 0 without a leader. No client is connected. */
   private async deleteIfEmpty(queues: readonly string[]): Promise<void> {
+    // One frozen node blocks the survey, and must not block the way back. The queues then stay until they expire.
+    const survey = await surveySource(this.source, this.task.vhost, queues).catch(() => null);
+    const running = new Set(survey?.queues.filter(({ state }) => state === 'running').map(({ name }) => name));
     const old = await this.openOld();
-    for (const queue of queues) {
+    for (const queue of queues.filter((name) => running.has(name))) {
       const { messageCount } = await old.call('queue.declare', { queue, passive: true });
       if (messageCount === 0) await old.call('queue.delete', { queue });
     }

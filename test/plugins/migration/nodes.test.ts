@@ -11,6 +11,7 @@ import { addressesOf, Failover } from '../../../node/plugins/migration/failover.
 import { isOfCluster } from '../../../node/plugins/migration/nodes.ts';
 import { stored, storing } from '../../../node/plugins/migration/plan.ts';
 import { startStompNode } from '../../support/stomp/node.ts';
+import { eventually } from '../../support/wait-for.ts';
 import { startApiNode } from '../management/support/api.ts';
 import { listen, startOldCluster } from './old-cluster.ts';
 
@@ -201,6 +202,29 @@ test('a migration that version 0.12 has begun continues, and start adds the node
   assert.deepEqual(unreached(await step('start', nodes[1]!.url)), []);
   await finish();
 });
+
+for (const [state, isKept] of [
+  ['minority', true],
+  ['running', false],
+] as const) {
+  test(`the way back ${isKept ? 'keeps' : 'deletes'} the queue of an ended session that counts 0 and is '${state}'`, async (t) => {
+    const { warren, old, nodes, step, finish } = await migration(t);
+    const url = `mqtt://127.0.0.1:${warren.node.ports.mqtt}`;
+    const name = 'mqtt-subscription-deviceqos1';
+    await step('start', nodes[0]!.url);
+    const device = await mqtt.connectAsync(url, { clientId: 'device', clean: false });
+    await device.subscribeAsync('news', { qos: 1 });
+    await device.endAsync();
+    await finish();
+    await (await mqtt.connectAsync(url, { clientId: 'device', clean: true })).endAsync();
+    old.edit = (path, json) => {
+      for (const queue of path === 'queues/%2F' ? json : []) if (queue.name === name) queue.state = state;
+    };
+    await step('start', nodes[0]!.url);
+    await eventually('ended', async () => (await step('abort')).state);
+    assert.equal((await old.api.request('GET', `/api/queues/%2F/${name}`)).status, isKept ? 200 : 404);
+  });
+}
 
 const skip = process.platform !== 'linux' && 'needs the address 127.0.0.2';
 
