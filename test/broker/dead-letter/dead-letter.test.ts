@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
+import { FEATURE_LEVEL, levelOf } from '../../../cluster/metadata/features.ts';
 import { RETRY_MS } from '../../../node/broker/dead-letter/unrouted-letters.ts';
 import type { DeathReason } from '../../../node/broker/meters/drops.ts';
 import { DEAD_LETTERS_COUNT_MAX } from '../../../node/broker/queue/dead-letters/pending-dead-letters.ts';
@@ -22,10 +22,14 @@ const text = (v: string): FieldValue => ({ t: 'S', v });
 const { pending, accepted, rejected, moved, unavailable } = PublishOutcome;
 
 class Graveyard {
-  readonly world = new World();
+  readonly world: World;
   readonly answered: number[] = [];
   isWaiting = true;
   private token = 0;
+
+  constructor(featureLevel = FEATURE_LEVEL) {
+    this.world = new World({ featureLevel });
+  }
 
   async queue(name: string, exchange: string | null = null, routingKey: string | null = null): Promise<FakeQueue> {
     const table: [string, FieldValue][] = [];
@@ -371,12 +375,12 @@ async function delays(yard: Graveyard): Promise<(headers: FieldTable) => FieldTa
 }
 
 test('a message that a client republishes with its x-death header is delayed again, and its counts keep rising', async () => {
-  const yard = new Graveyard();
+  const yard = new Graveyard(levelOf('counted_deaths') - 1);
   const delay = await delays(yard);
   const first = delay([]);
   assert.ok(first !== null);
   assert.equal(delay(first), null, 'while a member of an earlier release cannot tell, it counts as a circle');
-  yard.world.metadata.view.put('cluster', { clusterId: 'c', name: 'n', featureLevel: FEATURE_LEVEL });
+  yard.world.metadata.apply({ type: 'raise-feature-level', level: FEATURE_LEVEL });
   let headers = first;
   for (let count = 2; count <= 6; count++) {
     const next = delay(headers);
@@ -388,7 +392,6 @@ test('a message that a client republishes with its x-death header is delayed aga
 
 test('a cycle is detected regardless of the x-death header that a client has published', async () => {
   const yard = new Graveyard();
-  yard.world.metadata.view.put('cluster', { clusterId: 'c', name: 'n', featureLevel: FEATURE_LEVEL });
   const [one, two] = [await yard.queue('one', '', 'two'), await yard.queue('two', '', 'one')];
   const rejected = ['one', 'two'].map((name): FieldValue => {
     return {

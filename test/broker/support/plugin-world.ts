@@ -1,6 +1,5 @@
 /** A broker with fake queues and all features, for tests of the exchange types of plugins. */
 import assert from 'node:assert/strict';
-import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import { Refusal } from '../../../node/broker/base/refusal.ts';
 import { PublishResult, type Route } from '../../../node/broker/front-end/session.ts';
 import type { ExchangeType } from '../../../node/plugin-api/exchange.ts';
@@ -18,11 +17,6 @@ export class PluginWorld extends World {
   private readonly routes = new Map<string, Route>();
   private readonly queueNames: string[] = [];
   private lastToken = 0;
-
-  constructor() {
-    super();
-    this.metadata.view.put('cluster', { clusterId: 'c', name: 'c', featureLevel: FEATURE_LEVEL });
-  }
 
   /** Returns a function that removes the type. */
   add(type: ExchangeType): () => void {

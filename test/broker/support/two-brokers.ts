@@ -3,7 +3,7 @@
  * on it. The test decides when frames arrive. It can cut and restore the link, which loses the frames in transit.
  */
 import type { Command, CommandReply } from '../../../cluster/metadata/commands.ts';
-import { FEATURE_LEVEL, featureLevelOf } from '../../../cluster/metadata/features.ts';
+import { featureLevelOf } from '../../../cluster/metadata/features.ts';
 import type { FrameHandler, PeerIdentity, PeerListener } from '../../../cluster/peer-network.ts';
 import { HeldFrames } from '../../support/held-frames.ts';
 import { World, type WorldOptions } from './world.ts';
@@ -66,7 +66,7 @@ export class TwoBrokers {
   private readonly commands: Command[] = [];
 
   constructor(options: Pick<WorldOptions, 'featureLevel' | 'windowBytesMax' | 'unsettledMax' | 'keptBytesMax'> = {}) {
-    this.options = { featureLevel: FEATURE_LEVEL, ...options };
+    this.options = options;
     this.a = this.world(this.networkA);
     this.b = this.world(this.networkB);
     this.join();

@@ -3,7 +3,7 @@
 import { apply } from '../../../cluster/metadata/apply.ts';
 import type { Command, CommandReply } from '../../../cluster/metadata/commands.ts';
 import type { QueueDefinition, VhostDefinition } from '../../../cluster/metadata/definitions.ts';
-import { FIRST_FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
+import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import { MetadataState } from '../../../cluster/metadata/state.ts';
 import { type MetadataClient, type MetadataListener, MetadataUnavailable } from '../../../cluster/metadata-client.ts';
 import type { PeerNetwork } from '../../../cluster/peer-network.ts';
@@ -127,7 +127,7 @@ export class RecordingSink implements PublisherSink {
 }
 
 export interface WorldOptions {
-  /** The level at which the cluster begins. */
+  /** The level at which the cluster begins; the newest by default. */
   readonly featureLevel?: number;
   /** Commands that are applied before the broker is created. */
   readonly before?: readonly Command[];
@@ -175,7 +175,7 @@ export class World {
     this.metadata.view.put('cluster', {
       clusterId: 'c',
       name: 'c',
-      featureLevel: options.featureLevel ?? FIRST_FEATURE_LEVEL,
+      featureLevel: options.featureLevel ?? FEATURE_LEVEL,
     });
     this.metadata.apply({ type: 'put-vhost', vhost: vhost('/'), mode: 'put' });
     for (const command of options.before ?? []) this.metadata.apply(command);

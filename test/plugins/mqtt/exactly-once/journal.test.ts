@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { FEATURE_LEVEL } from '../../../../cluster/metadata/features.ts';
 import { journalName } from '../../../../cluster/metadata/mqtt/apply-session.ts';
 import { replyTo } from '../../../../node/network/consuming/ask-queue.ts';
 import type { JournalRow } from '../../../../node/plugins/mqtt/exactly-once/journal.ts';
@@ -20,7 +19,6 @@ class Bench extends World {
 
   constructor() {
     super({ hasRealQueues: true });
-    this.metadata.view.put('cluster', { clusterId: 'c', name: 'n', featureLevel: FEATURE_LEVEL });
   }
 
   get journalQueue() {
@@ -76,9 +74,6 @@ test('a journal does not open while another connection consumes it or holds one 
 /** A journal that node A leads. */
 async function remoteJournal(onFailure: (text: string) => void = assert.fail) {
   const two = new TwoBrokers();
-  for (const { metadata } of [two.a, two.b]) {
-    metadata.view.put('cluster', { clusterId: 'c', name: 'n', featureLevel: FEATURE_LEVEL });
-  }
   const queue = await two.a.broker.internalQueues.declare('/', journalName('client'));
   const open = async (node = two.b) => {
     const log = new JournalLog(node.broker, node.broker.internalQueues.find('/', journalName('client'))!);
