@@ -31,6 +31,7 @@ import { MESSAGE_OVERHEAD_BYTES } from '../../proto/entry/message.ts';
 import { OPERATION_PAIRS_MAX } from '../../proto/entry/operation.ts';
 import { PART_LANE, PartEntries, partEntryCount } from '../../proto/entry/part-entry.ts';
 import { type QueuedMessage, StoreState } from '../../proto/entry/queued-message.ts';
+import type { Tie } from '../../storage/database/tie.ts';
 import type {
   LogBarrier,
   LogPositions,
@@ -325,9 +326,9 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
    * Appends large messages part by part, as fast as they are committed, so that other queues are served in
    * between.
    */
-  private appendSlices(): void {
+  private appendSlices(bytesMax = UNCOMMITTED_PART_BYTES_MAX): void {
     const { sliced, leader } = this;
-    while (this.uncommittedPartBytes < UNCOMMITTED_PART_BYTES_MAX) {
+    while (this.uncommittedPartBytes < bytesMax) {
       const next = sliced.peek();
       if (next === null) return;
       const { item, publisherId, sequence } = next;
@@ -346,9 +347,23 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     }
   }
 
+  /** A queue with other replicas cannot be tied, because they store its operations on their own. */
+  get tiedBytes(): number {
+    if (this.isEnded || this.leader.isShared || this.leader.replica.log.canTie !== true) return Infinity;
+    return this.sliced.length === 0 ? 0 : this.uncommittedBytes;
+  }
+
+  tieTo(others: Tie | null): Tie {
+    this.endDeferring();
+    this.appendSlices(Infinity);
+    this.appendSettles();
+    return this.leader.replica.log.tieTo!(others);
+  }
+
   /** Nothing to do, because all messages are in the log from the beginning. */
   page(): void {}
 
+  /** A copy needs no care: the settle follows it in the log. */
   settle(item: QueuedMessage): void {
     if (item.storeState === StoreState.settled || this.isEnded) return;
     const isDeferred = item.storeState === StoreState.pending;

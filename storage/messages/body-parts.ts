@@ -1,10 +1,10 @@
 /**
  * Stores bodies that are too large for a record: in values of at most 256 KiB under their own keys. A very
  * large body is written over several commits. The message exists only once its record exists. The record is written in
- * the same commit as the last part.
+ * the same commit as the last part, or later if a transaction has to wait for other bodies.
  *
  *   part         [version u8][crc32 u32][bytes of the body]
- *   unfinished   [version u8][crc32 u32]     from the first commit with parts to the one before the last
+ *   unfinished   [version u8][crc32 u32]     from the first commit with parts to the one before the record
  *
  * If a start finds an `unfinished` mark, the message was interrupted and never confirmed, so its parts are
  * deleted.
@@ -52,18 +52,18 @@ export class BodyWriter {
   }
 
   /**
-   * Adds as many parts as fit into the commit. Returns true if the last part is among them; the caller must then add
-   * the record.
+   * Adds as many parts as fit into the commit. Returns true if the body is complete.
+   * @param isRecordNext true if the caller then adds the record to the same commit
    */
-  writeInto(batch: WriteBatch): boolean {
+  writeInto(batch: WriteBatch, isRecordNext: boolean): boolean {
     const before = this.part;
     while (this.left > 0 && batch.bytes < COMMIT_PARTS_BYTES_MAX) this.writePart(batch);
-    if (this.left === 0) this.unmark(batch);
+    if (this.left === 0 && isRecordNext) this.unmark(batch);
     else if (this.part > before) this.mark(batch);
     return this.left === 0;
   }
 
-  /** Deletes the written parts, because the message was settled before the body was complete. */
+  /** Deletes the written parts, because the message was settled before its record was written. */
   abandon(batch: WriteBatch): void {
     for (let part = this.part - 1; part >= 0; part--) batch.delete(this.parts.partKey(this.item.position, part));
     this.unmark(batch);

@@ -7,6 +7,7 @@
  * is partly settled, nothing for the others.
  */
 import { invariant } from '../../proto/base/invariant.ts';
+import { LazyMap } from '../../proto/base/lazy-map.ts';
 import {
   entryBytes,
   hasParts,
@@ -71,8 +72,8 @@ export class Chain implements LaneState {
   private lookedAt = 0;
   private pending: QueuedMessage[] = [];
   private writing: QueuedMessage[] = [];
-  /** The body of the first pending message, if it takes several commits. */
-  private body: BodyWriter | null = null;
+  /** The bodies of pending messages that have parts on disk. Only `writeBodies` causes more than one. */
+  private readonly bodies = new LazyMap<QueuedMessage, BodyWriter>();
   /** Memory counted for the items of the current commit. */
   writingBytes = 0;
   private readonly goneRecords: number[] = [];
@@ -219,8 +220,8 @@ export class Chain implements LaneState {
     this.rewrite = { position, record: pair.value };
   }
 
-  writeInto(batch: WriteBatch): void {
-    this.writeRecords(batch);
+  /** Writes the effects of settles. Call it after `writeRecords`. */
+  writeRemovals(batch: WriteBatch): void {
     const rewrite = this.rewrite;
     this.rewrite = null;
     if (rewrite !== null) this.writeRewrite(batch, rewrite.position, rewrite.record);
@@ -244,13 +245,24 @@ export class Chain implements LaneState {
 
   /** True while a large body is partly written and its message does not exist yet. */
   get hasUnfinished(): boolean {
-    return this.body !== null;
+    return this.bodies.size > 0;
   }
 
-  private writeRecords(batch: WriteBatch): void {
+  /** Writes the bodies of the pending messages up to `last`, without their records. Returns true if all are complete. */
+  writeBodies(batch: WriteBatch, last: number): boolean {
+    for (const item of this.pending) {
+      if (item.position > last) break;
+      const isDue = hasParts(item.bodyBytes) && item.storeState === StoreState.pending;
+      if (isDue && !this.writeBody(batch, item, false)) return false;
+    }
+    return true;
+  }
+
+  /** @param isHeld true if all messages must stay pending */
+  writeRecords(batch: WriteBatch, isHeld: boolean): void {
     const items = this.pending;
     this.writingBytes = 0;
-    if (this.body !== null && this.body.item.storeState !== StoreState.pending) this.abandonBody(batch, this.body);
+    if (this.bodies.size > 0) this.abandonSettled(batch);
     let kept = 0;
     for (let i = 0; i < items.length; i++) {
       const item = items[i]!;
@@ -261,7 +273,7 @@ export class Chain implements LaneState {
     this.pending = this.writing;
     this.writing = items;
     let start = 0;
-    while (start < kept) {
+    while (start < kept && !isHeld) {
       const end = this.writeRecord(batch, items, start);
       if (end === start) break;
       start = end;
@@ -272,19 +284,22 @@ export class Chain implements LaneState {
   }
 
   /** Writes parts of a large body. Returns true if the last part was written with this commit or before. */
-  private writeBody(batch: WriteBatch, item: QueuedMessage): boolean {
-    const body = this.body ?? new BodyWriter(item, contentOf(item), this.parts);
-    invariant(body.item === item, 'large bodies are written one after the other');
-    const isComplete = body.writeInto(batch);
-    this.body = isComplete || body.writtenBytes === 0 ? null : body;
+  private writeBody(batch: WriteBatch, item: QueuedMessage, isRecordNext: boolean): boolean {
+    const body = this.bodies.get(item) ?? new BodyWriter(item, contentOf(item), this.parts);
+    const isComplete = body.writeInto(batch, isRecordNext);
+    if (isComplete && isRecordNext) this.bodies.delete(item);
+    else if (body.writtenBytes > 0) this.bodies.set(item, body);
     return isComplete;
   }
 
-  private abandonBody(batch: WriteBatch, body: BodyWriter): void {
-    this.body = null;
-    body.abandon(batch);
-    this.dead.settled(body.writtenBytes);
-    this.dead.deletedParts(body.item.position, body.item.position);
+  private abandonSettled(batch: WriteBatch): void {
+    for (const [item, body] of this.bodies.entries()) {
+      if (item.storeState === StoreState.pending) continue;
+      this.bodies.delete(item);
+      body.abandon(batch);
+      this.dead.settled(body.writtenBytes);
+      this.dead.deletedParts(item.position, item.position);
+    }
   }
 
   /** Writes one record. Returns the index of the first item that did not fit or whose body is not complete. */
@@ -295,7 +310,7 @@ export class Chain implements LaneState {
       const item = items[end]!;
       const size = entryBytes(item, contentOf(item));
       if (end > start && bytes + size > RECORD_BYTES_MAX) break;
-      if (hasParts(item.bodyBytes) && !this.writeBody(batch, item)) break;
+      if (hasParts(item.bodyBytes) && !this.writeBody(batch, item, true)) break;
       bytes += size;
       this.writingBytes += MESSAGE_OVERHEAD_BYTES + item.bodyBytes;
       end++;
@@ -366,7 +381,7 @@ export class Chain implements LaneState {
   abandon(): void {
     for (const item of this.pending) item.storeState = StoreState.settled;
     this.pending.length = 0;
-    this.body = null; // its parts are deleted with the queue's keys
+    this.bodies.clear(); // their parts are deleted with the queue's keys
   }
 
   /** Settles all messages. Unlike a range, this needs no lookup of record boundaries. */

@@ -5,16 +5,20 @@
  *
  * A commit with persistent changes is synced. The store's sweeper does the background work: deleting settled
  * ranges and rewriting old records.
+ *
+ * Two kinds of settles are held back, so that they are written together with an addition: those of a tied log, and that
+ * of a message whose copy is pending. Until then, their messages count as live.
  */
 
 import { invariant } from '../../proto/base/invariant.ts';
-import { LazySet } from '../../proto/base/lazy-map.ts';
+import { LazyMap, LazySet } from '../../proto/base/lazy-map.ts';
 import { MESSAGE_OVERHEAD_BYTES } from '../../proto/entry/message.ts';
 import { type QueuedMessage, StoreState } from '../../proto/entry/queued-message.ts';
 import { applyReturnRow, returnRowOf } from '../../proto/entry/return-row.ts';
 import type { CommitSource } from '../database/database.ts';
 import type { WriteBatch } from '../database/key-value.ts';
 import { POSITION_MAX } from '../database/message-keys.ts';
+import type { Tie, TiedSource } from '../database/tie.ts';
 import { Chain } from './chain.ts';
 import { LaneRead } from './lane-read.ts';
 import type { LogStore } from './log-store.ts';
@@ -42,10 +46,17 @@ interface WaitingBarrier {
   readonly appended: number;
 }
 
-export class LevelQueueLog implements QueueLog, CommitSource {
+export class LevelQueueLog implements QueueLog, CommitSource, TiedSource {
   readonly queueId: number;
   readonly recovered: RecoveredQueue;
   isCommitDirty = false;
+  tie: Tie | null = null;
+  /** The position of the last message that the tie includes. */
+  private tiedLast = -1;
+  /** The messages that were settled while the log is tied. */
+  private readonly tiedSettles = new LazySet<QueuedMessage>();
+  /** For each pending copy, the message that it replaces. */
+  private readonly originals = new LazyMap<QueuedMessage, QueuedMessage>();
   private readonly store: LogStore;
   private readonly epoch: number;
   private readonly listener: QueueLogListener;
@@ -71,8 +82,8 @@ export class LevelQueueLog implements QueueLog, CommitSource {
   private pendingBytes = 0;
   private runningBytes = 0;
   private rangesInWork = 0;
-  /** True if ranges were being settled when the current commit began. Their changes are not in this commit. */
-  private lacksRanges = false;
+  /** True if the current commit lacks settles: those of ranges that are in work, or those that wait for a tie. */
+  private lacksSettles = false;
   /** False while no key of this queue was ever written. Then there is nothing to delete with the queue. */
   private isOnDisk: boolean;
   private isRemoved = false;
@@ -189,7 +200,29 @@ export class LevelQueueLog implements QueueLog, CommitSource {
     this.store.database.gather(this);
   }
 
-  settle(item: QueuedMessage): void {
+  settle(item: QueuedMessage, copy?: QueuedMessage): void {
+    if (copy?.isPersistent === true) this.replace(item, copy);
+    else if (this.tie !== null && item.isPersistent) this.tiedSettles.add(item);
+    else this.settleNow(item);
+  }
+
+  /** Keeps one earlier form of a message until `copy` is written, unless a crash may lose the message in any case. */
+  private replace(item: QueuedMessage, copy: QueuedMessage): void {
+    const isPromised = item.storeState !== StoreState.pending || this.tie !== null;
+    const original = this.originals.get(item) ?? (isPromised ? item : null);
+    this.originals.delete(item);
+    if (original !== null) this.originals.set(copy, original);
+    if (original !== item) this.settleNow(item);
+  }
+
+  private settleOriginal(copy: QueuedMessage): void {
+    const original = this.originals.get(copy);
+    if (original === undefined) return;
+    this.originals.delete(copy);
+    this.settleNow(original);
+  }
+
+  private settleNow(item: QueuedMessage): void {
     const state = item.storeState;
     if (state === StoreState.settled) return;
     item.storeState = StoreState.settled;
@@ -199,6 +232,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
       const bytes = MESSAGE_OVERHEAD_BYTES + item.bodyBytes;
       this.pendingBytes -= bytes;
       this.store.unwrittenBytes -= bytes;
+      this.settleOriginal(item);
       return;
     }
     const chain = this.laneOf(item.lane).chainOf(item);
@@ -342,6 +376,25 @@ export class LevelQueueLog implements QueueLog, CommitSource {
     this.wait({ barrier, token, appended: this.appended });
   }
 
+  /** 0, because `prepare` writes the bodies in advance. */
+  get tiedBytes(): number {
+    return 0;
+  }
+
+  tieTo(others: Tie | null): Tie {
+    this.tiedLast = this.appended;
+    return this.store.database.tie(this, others);
+  }
+
+  prepare(batch: WriteBatch): boolean {
+    return this.dirtyChains.every((chain) => !chain.isPersistent || chain.writeBodies(batch, this.tiedLast));
+  }
+
+  onUntied(): void {
+    if (!this.isRemoved) for (const item of this.tiedSettles.values()) this.settleNow(item);
+    this.tiedSettles.clear();
+  }
+
   /** Ends the log. `done` is called when everything is on disk; no other call may follow. */
   end(done: () => void): void {
     const onBarrier = (): void => {
@@ -366,7 +419,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
     this.dirtyChains = this.runningChains;
     this.runningChains = chains;
     this.runningAppended = this.appended;
-    this.lacksRanges = this.rangesInWork > 0;
+    this.lacksSettles = this.rangesInWork > 0 || this.tie !== null;
     this.isRunningConcerned = this.isConcerned;
     this.isConcerned = false;
     const barriers = this.barriers;
@@ -384,7 +437,9 @@ export class LevelQueueLog implements QueueLog, CommitSource {
       const before = chain.last;
       chain.isDirty = false;
       batch.noteBacklog(this.queueId, chain.bodyBytes);
-      chain.writeInto(batch);
+      chain.writeRecords(batch, this.tie !== null && chain.isPersistent);
+      if (this.originals.size > 0) this.settleReplaced();
+      chain.writeRemovals(batch);
       this.runningBytes += chain.writingBytes;
       if (chain.dead.isThere) this.store.reclaimer.addSpan(chain.dead);
       if (chain.firstLeft !== Infinity) this.continueBody(chain);
@@ -396,6 +451,11 @@ export class LevelQueueLog implements QueueLog, CommitSource {
     this.returns?.writeInto(batch);
     if (this.sequences?.writeInto(batch) === true) this.isRecordChanged = true;
     if (this.isRecordChanged || this.appended >= this.nextPositionStored) this.writeState(batch);
+    if (this.tie !== null) this.store.database.markDirty(this);
+  }
+
+  private settleReplaced(): void {
+    for (const copy of this.originals.keys()) if (copy.storeState !== StoreState.pending) this.settleOriginal(copy);
   }
 
   /** Continues a large body in the next commit. Messages from there on are not stored yet. */
@@ -455,7 +515,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
     if (told.length === 0) return;
     this.runningBarriers = [];
     for (const waiting of told) {
-      const isEarly = this.lacksRanges || waiting.appended > this.runningAppended;
+      const isEarly = this.lacksSettles || waiting.appended > this.runningAppended;
       if (isEarly && !this.isRemoved) this.wait(waiting);
       else waiting.barrier.onBarrier(waiting.token);
     }
@@ -464,6 +524,7 @@ export class LevelQueueLog implements QueueLog, CommitSource {
   remove(): void {
     if (this.isRemoved) return;
     this.isRemoved = true;
+    this.originals.clear();
     for (const lane of this.lanes) lane?.abandon();
     this.store.forgetLog(this.queueId);
     this.store.database.markDirty(this);

@@ -1,15 +1,18 @@
 /**
  * The interface between the broker and a store of messages.
  *
- * There is one store per node and one log per queue. Everything that happens to these logs in one turn is
- * written in one commit, which makes transactions atomic. Calls only record changes; the store writes them at
+ * There is one store per node and one log per queue. Calls only record changes; the store writes them at
  * the end of the turn, or when the current commit has ended. Calls on the data plane are synchronous and
  * return no promises. Callbacks never run inside the call that caused them.
+ *
+ * A large body takes several commits, so a settle can overtake an earlier append. A caller that needs both together
+ * passes the copy to `settle`, or uses `storeTogether`.
  *
  * A failed sync is fatal: the owner of the store stops the node. A full disk is not; see
  * `MessageStoreEvents`.
  */
 import type { QueuedMessage } from '../../proto/entry/queued-message.ts';
+import type { Tie } from '../database/tie.ts';
 
 export interface MessageStoreEvents {
   /** Called after a disk or database fault. Nothing may be confirmed any more, and the node stops. */
@@ -91,7 +94,18 @@ export interface LogPositions {
   appendDeferredTransient(): void;
 }
 
-export interface QueueLog {
+/** What `storeTogether` needs from a log. A log without these members cannot be tied. */
+export interface TiedLog {
+  /** The size of the large bodies that `tieTo` would put into a single commit. Infinity if it must not be called. */
+  readonly tiedBytes?: number;
+  /**
+   * Writes everything that the log has received so far in the same commit as the changes of the other logs.
+   * @param others the result of the call for the previous log; null for the first one
+   */
+  tieTo?(others: Tie | null): Tie;
+}
+
+export interface QueueLog extends TiedLog {
   readonly recovered: RecoveredQueue;
 
   /**
@@ -117,9 +131,11 @@ export interface QueueLog {
 
   /**
    * Removes a message that was consumed, expired, dropped or moved. For a persistent message, this is durable
-   * after the next commit.
+   * after the next commit. A pending message is never written if its `storeState` is `settled` after this call.
+   *
+   * @param copy the message that was just appended in its place. The settle is then not durable before the copy
    */
-  settle(item: QueuedMessage): void;
+  settle(item: QueuedMessage, copy?: QueuedMessage): void;
 
   /**
    * Records `deliveryCount`, `failedCount` and `dueAtMs` of a message that returns to its position. It is batched like

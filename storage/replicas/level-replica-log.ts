@@ -3,7 +3,7 @@
  * transient), and also writes the replica's other durable data (see replica-rows).
  *
  * A commit contains either all pending changes of this log or none. It contains none while the log is still reading
- * records that it has to change. After a crash, the disk therefore reflects a prefix of the calls.
+ * records that it has to change, or waits for a tie. After a crash, the disk therefore reflects a prefix of the calls.
  *
  * Commits with only transient messages are not synced, and a later sync may not cover them (see CommitHistory). The
  * next synced commit therefore writes their changed rows again.
@@ -23,6 +23,7 @@ import type { ReturnPages, ReturnRow } from '../../proto/entry/return-row.ts';
 import type { CommitSource } from '../database/database.ts';
 import type { WriteBatch } from '../database/key-value.ts';
 import { POSITION_MAX, Prefix, persistentHead, queueKey } from '../database/message-keys.ts';
+import type { Tie, TiedSource } from '../database/tie.ts';
 import { type ChainEntry, chainEntry } from '../messages/chain-entry.ts';
 import type { LogStore } from '../messages/log-store.ts';
 import type { RangePages } from '../messages/range-pages.ts';
@@ -52,10 +53,11 @@ const UNWRITTEN_WATERMARKS_MAX = 1024;
 /** A log whose live messages on disk are larger than this has a backlog. */
 const BACKLOG_BYTES_MIN = 1024 * 1024;
 
-export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
+export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog, TiedSource {
   readonly queueId: number;
   readonly recovered: RecoveredReplica;
   isCommitDirty = false;
+  tie: Tie | null = null;
   private readonly store: LogStore;
   private readonly listener: ReplicaLogListener;
   private readonly chains: ReplicaChain[];
@@ -85,7 +87,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
   /** Whether the current commit is the first one after the log's removal. */
   private isSkipped = false;
   private isGone = false;
-  /** True while keys that this log needs are being deleted in the background. Writes wait until that has finished. */
+  /** True while writes wait for a tie, or for the deletion of keys that this log needs. */
   private isBlocked = false;
   /**
    * Number of changes so far. The next two fields count the changes up to the running commit, and the changes on disk.
@@ -144,7 +146,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
   }
 
   get isGrowing(): boolean {
-    if (this.pendingBytes === 0 || this.isRemoved) return false;
+    if (this.pendingBytes === 0 || this.isRemoved || this.tie !== null) return false;
     let bytes = 0;
     for (const chain of this.chains) bytes += chain.bodyBytes;
     return bytes - this.pendingBytes > BACKLOG_BYTES_MIN;
@@ -219,6 +221,15 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
 
   write(): void {
     if (this.changes > this.runningChanges) this.store.database.markDirty(this);
+  }
+
+  /** Stays true until the next commit, because only a follower has to read records before it writes. */
+  get canTie(): boolean {
+    return !this.store.isLeaving(this.queueId, this) && !this.upkeep.isBlocking && !this.chains.some(needsWindows);
+  }
+
+  tieTo(others: Tie | null): Tie {
+    return this.store.database.tie(this, others);
   }
 
   private taken(position: number, epoch: number, entry: Buffer): ChainEntry {
@@ -407,7 +418,8 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
       if (this.isSkipped && this.isOnDisk) this.writeRemoved(batch);
       return;
     }
-    this.isBlocked = this.store.isLeaving(this.queueId, this) || this.upkeep.isSweptOver;
+    if (this.tie !== null) this.store.database.markDirty(this);
+    this.isBlocked = this.tie !== null || this.store.isLeaving(this.queueId, this) || this.upkeep.isSweptOver;
     if (this.isBlocked) {
       this.runningChanges = this.writtenChanges;
       return;
@@ -506,6 +518,10 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog {
 
 function isReady(chain: ReplicaChain): boolean {
   return chain.isReady;
+}
+
+function needsWindows(chain: ReplicaChain): boolean {
+  return chain.needsWindows;
 }
 
 function isCollectedOnDisk(chain: ReplicaChain): boolean {

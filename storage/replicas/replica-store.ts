@@ -14,6 +14,7 @@ import type { PositionSet } from '../../proto/base/position-set.ts';
 import type { EpochStart, Operation, PublisherRow } from '../../proto/entry/operation.ts';
 import type { QueuedMessage } from '../../proto/entry/queued-message.ts';
 import type { ReturnPages, ReturnRow } from '../../proto/entry/return-row.ts';
+import type { Tie } from '../database/tie.ts';
 
 /** A message that one replica sends to another. */
 export interface ReplicaEntry {
@@ -147,6 +148,10 @@ export interface ReplicaLog {
   append(operation: Operation, isAwaited?: boolean): void;
   /** Adds positions without operations, directly after an `append`. The next commit must have a watermark above them. */
   skip?(count: number): void;
+  /** False while the next commit might leave the log out. This and `tieTo` are absent in stores in memory. */
+  readonly canTie?: boolean;
+  /** As in `TiedLog`. */
+  tieTo?(others: Tie | null): Tie;
   /** Writes all delayed operations. */
   write(): void;
   /**

@@ -165,7 +165,7 @@ async function declare(channel: RawChannel, book: PlugBook): Promise<void> {
   book.declared();
 }
 
-function publishNumbered(channel: RawChannel, queue: string, number: number, bodyBytes: number): void {
+export function publishNumbered(channel: RawChannel, queue: string, number: number, bodyBytes: number): void {
   const body = Buffer.concat([
     Buffer.from(String(number).padStart(NUMBER_DIGITS, '0')),
     PADDING.subarray(0, bodyBytes),

@@ -78,6 +78,18 @@ export function withoutReturnOrder(script: Script): Script {
   );
 }
 
+/** Lets no queue refuse a publish of a transaction. RabbitMQ then applies its acknowledgements, and Warren does not. */
+export function withoutRefusedCommits(script: Script): Script {
+  if (!script.some((step) => step.kind === 'method' && step.name === 'tx.select')) return script;
+  return script.map((step) => {
+    if (step.kind !== 'method' || !/^reject/.test(Object(step.fields['arguments'])['x-overflow'])) return step;
+    return {
+      ...step,
+      fields: { ...step.fields, arguments: { ...Object(step.fields['arguments']), 'x-overflow': 'drop-head' } },
+    };
+  });
+}
+
 /** RabbitMQ refuses times of more than ten years. Released versions of Warren accept them. */
 export function withoutEndlessTimes(table: TableObject): TableObject {
   const isEndless = (key: string): boolean => /^x-(expires|message-ttl)$/.test(key) && table[key] === 2 ** 53;

@@ -5,7 +5,13 @@
  */
 import fc, { type Arbitrary } from 'fast-check';
 import { consumers, transaction, worker } from './channels.ts';
-import { forQuorum, withoutPriorityLimits, withoutReturnOrder, withSettledRoutes } from './exemptions.ts';
+import {
+  forQuorum,
+  withoutPriorityLimits,
+  withoutRefusedCommits,
+  withoutReturnOrder,
+  withSettledRoutes,
+} from './exemptions.ts';
 import { flow } from './flows.ts';
 import type { Script, Step } from './script.ts';
 import { selectors } from './selectors.ts';
@@ -79,5 +85,5 @@ export const SAMPLE = (
 
 export function scriptOf(flavour: Flavour, seed: number): Script {
   const script = fc.sample(FLAVOURS[flavour], { seed, numRuns: 1 })[0]!;
-  return withoutReturnOrder(withSettledRoutes(script));
+  return withoutReturnOrder(withSettledRoutes(withoutRefusedCommits(script)));
 }

@@ -1,7 +1,10 @@
 /** The consumers of a queue whose only copy is on a node that ends and returns (replication rule 59). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Holding } from '../../node/amqp091/delivery/holding.ts';
 import { Commit } from '../../node/amqp091/publishing/commit.ts';
+import { SettleOutcome } from '../../node/broker/queue/queue.ts';
+import { UnsettledEntry } from '../../node/network/consuming/delivery-tags.ts';
 import { TOLD } from './support/metadata-world.ts';
 import { Backlog, SINGLE } from './support/sim-backlog.ts';
 
@@ -70,9 +73,10 @@ test('a commit of acknowledgements fails at once if the node of their queue has 
   life.leader.kill();
   await life.world.live(3000);
   const { session, timers } = life.connect(node);
-  const commit = new Commit(session, timers);
-  reader.settleAll();
-  commit.waitForBarrier(reader.queue);
-  commit.seal();
+  const commit = new Commit(session, timers, { apply: () => reader.settleAll(), refill() {} });
+  const entry = new UnsettledEntry<Holding>();
+  entry.holding = { holder: 0, queue: reader.queue, unsettledCount: 1, isLimited: true, onAllSettled() {} };
+  commit.setSettles([{ entry, outcome: SettleOutcome.accept, change: undefined }]);
+  commit.seal(null);
   assert.equal(await commit.result, 'partial');
 });

@@ -13,9 +13,8 @@ export function txSelect(channel: Channel): void {
 /** Sends commit-ok when all operations are applied and stored. */
 export function txCommit(channel: Channel): void {
   const transaction = transactionOf(channel, MethodId.txCommit);
-  const commit = new Commit(channel.host.session, channel.host.timers);
-  channel.publishing.commitPublishes(transaction, commit);
-  channel.consuming.refill();
+  const commit = new Commit(channel.host.session, channel.host.timers, channel.consuming);
+  channel.publishing.commitAll(transaction, commit);
   channel.waitFor(commit.result, MethodId.txCommit, (result) => {
     channel.publishing.endCommit();
     if (result === 'partial') throw preconditionFailed('partial tx completion', MethodId.txCommit);

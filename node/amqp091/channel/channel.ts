@@ -453,7 +453,11 @@ export class Channel {
     this.publishing.close();
     const { question } = this.asker; // the channel cannot deliver the messages of a late answer
     if (question !== null && question.holder !== null) question.queue.release(question.holder, cause);
-    this.consuming.close(cause);
+    if (this.publishing.commit?.hasSettles === true) {
+      this.consuming.end();
+      this.consuming.stop();
+    }
+    this.publishing.afterSettles(() => this.consuming.close(cause));
     const { session } = this.host;
     session.closeChannel();
     this.host.onChannelReleased(this);

@@ -138,7 +138,7 @@ export class Channels implements Ending {
       const { consuming } = channel;
       count += Math.ceil(consuming.finishSome((countMax - count) * SETTLES_PER_RELEASE) / SETTLES_PER_RELEASE);
       if (count >= countMax) break;
-      if (consuming.consumerCount > countMax - count) {
+      if (consuming.consumerCount > countMax - count && channel.publishing.commit?.hasSettles !== true) {
         return count + consuming.releaseSome(countMax - count);
       }
       count += 1 + consuming.consumerCount;

@@ -33,7 +33,7 @@ import { NextTurn } from '../waiting.ts';
 import type { Commit } from './commit.ts';
 import { Confirms, type ConfirmsOwner, UNCONFIRMED_SPAN_MAX } from './confirms.ts';
 import { type Content, ContentAssembler } from './content-assembler.ts';
-import { Transaction, type TransactionContent, type TransactionPublish } from './transaction.ts';
+import { Transaction, type TransactionPublish } from './transaction.ts';
 
 /** Maximum number of a transaction's publishes that are applied per turn, so that they do not block the event loop. */
 export const COMMITTED_PER_TURN_MAX = 4096;
@@ -56,7 +56,9 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
   /** Created for the first message whose frames do not arrive in one chunk. */
   private content: ContentAssembler | null = null;
   private confirms: Confirms | null = null;
-  private commit: Commit | null = null;
+  /** Null unless a tx.commit is unanswered. */
+  commit: Commit | null = null;
+  private isClosed = false;
   /** Counts the publishes of this channel. The count is the token that identifies a publish to the Publisher. */
   private lastToken = 0;
   /** Only publishes after this token are answered to the client. Set by confirm.select and by each tx.commit. */
@@ -263,6 +265,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
   }
 
   onPublisherFlow(isOpen: boolean): void {
+    if (this.isClosed) return;
     this.isFlowOpen = isOpen;
     const { host, number } = this.channel;
     if (isOpen) host.resumeReading(`flow:${number}`);
@@ -270,7 +273,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
   }
 
   onBlocked(block: PeerBlock | null): void {
-    this.channel.host.alarmBlocker.onPeerBlock(this, block);
+    if (block === null || !this.isClosed) this.channel.host.alarmBlocker.onPeerBlock(this, block);
   }
 
   onConfirmsSent(): void {
@@ -319,44 +322,37 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
   }
 
   /**
-   * Applies the publishes in order, and adds those without an immediate result to `commit`. If any of them may be
-   * stored, all are applied in one turn, so that they are written atomically. That is impossible for very many copies.
+   * Applies the publishes in order, and then the settles. If any of them may be stored, the publishes are applied in one
+   * turn, so that they can be written atomically. That is impossible for very many copies.
    */
-  commitPublishes(transaction: Transaction, commit: Commit): void {
+  commitAll(transaction: Transaction, commit: Commit): void {
     this.commit = commit;
     this.tokenBase = this.lastToken;
-    const content = transaction.take();
-    const { publishes, settles } = content;
+    const { publishes, settles } = transaction.take();
+    commit.setSettles(settles);
     const isStored =
       settles.length > 0 || publishes.some(({ route, message }) => this.publisher.mayStore(route, message));
     const copyCount = publishes.reduce((sum, { route }) => sum + route.queueCount, 0);
-    this.commitSome(commit, content, 0, isStored && copyCount <= TRANSACTION_OPERATIONS_MAX);
+    if (!isStored || copyCount > TRANSACTION_OPERATIONS_MAX) {
+      this.commitSome(commit, publishes, 0);
+      return;
+    }
+    const queues = this.publisher.queuesOf(() => {
+      for (const publish of publishes) this.commitOne(commit, publish);
+    });
+    const isSingleChange = publishes.length + settles.length <= 1 && (queues?.length ?? 0) <= 1;
+    commit.seal(isSingleChange ? null : queues);
   }
 
   /** Continues even if the channel closes meanwhile. */
-  private commitSome(commit: Commit, content: TransactionContent, from: number, isWhole: boolean): void {
-    const { publishes, settles } = content;
+  private commitSome(commit: Commit, publishes: readonly TransactionPublish[], from: number): void {
     let next = from;
-    for (let copyCount = 0; next < publishes.length && (isWhole || copyCount < COMMITTED_PER_TURN_MAX); next++) {
+    for (let copyCount = 0; next < publishes.length && copyCount < COMMITTED_PER_TURN_MAX; next++) {
       copyCount += Math.max(1, publishes[next]!.route.queueCount);
       this.commitOne(commit, publishes[next]!);
     }
-    if (next < publishes.length) {
-      this.channel.host.turn.markDirty(new NextTurn(() => this.commitSome(commit, content, next, false)));
-      return;
-    }
-    // A crash must not keep the acknowledgements without the messages that were made from them.
-    if (isWhole && this.whenGiven() === null) this.commitSettles(commit, settles);
-    else commit.afterPublishes = () => this.commitSettles(commit, settles);
-    commit.seal();
-  }
-
-  private commitSettles(commit: Commit, settles: TransactionContent['settles']): void {
-    const queues = new Set(settles.map(({ entry }) => entry.holding!.queue));
-    for (const { entry, outcome, change } of settles) {
-      this.channel.consuming.apply(entry.holding!, entry.epoch, entry.position, outcome, change);
-    }
-    for (const queue of queues) commit.waitForBarrier(queue);
+    if (next === publishes.length) commit.seal(null);
+    else this.channel.host.turn.markDirty(new NextTurn(() => this.commitSome(commit, publishes, next)));
   }
 
   private commitOne(commit: Commit, { route, message, isMandatory }: TransactionPublish): void {
@@ -364,6 +360,12 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
     if (result === PublishResult.pending) commit.expectPublish();
     else if (result === PublishResult.rejected) commit.onRejected();
     else if (result === PublishResult.unroutable) this.onUnroutable(message, isMandatory);
+  }
+
+  /** Calls `release` when no transaction needs the publisher and the deliveries of the channel, usually at once. */
+  afterSettles(release: () => void): void {
+    if (this.commit === null) release();
+    else this.commit.afterSettles(release);
   }
 
   endCommit(): void {
@@ -395,7 +397,8 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
   close(): void {
     const { host, number } = this.channel;
     this.end();
-    this.publisher.close();
+    this.isClosed = true;
+    this.afterSettles(() => this.publisher.close());
     this.routes.clear();
     this.content?.release();
     this.transaction?.take();

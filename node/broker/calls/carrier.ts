@@ -18,6 +18,8 @@ export interface QueuePath {
    * @returns true if the queue has accepted the message inside the call. No answer follows then
    */
   publishHere?(queueId: number, sequence: number, message: Message): boolean;
+  /** On the same path: returns true if the queue has refused a publish whose answer is still delayed. */
+  hasRefused?(queueId: number): boolean;
 }
 
 /** Used instead of a queue id for calls about the whole node. */

@@ -56,6 +56,10 @@ export class Loopback implements Carrier, QueuePath, OutcomeHandler, Flushable {
     return this.isCallAccepted;
   }
 
+  hasRefused(queueId: number): boolean {
+    return this.publishedRuns.some((run) => run.queueId === queueId && run.outcome !== PublishOutcome.accepted);
+  }
+
   onPublished(queueId: number, outcome: number, first: number, count: number): void {
     const isCalled = first === this.calledSequence && queueId === this.calledQueueId && count === 1;
     if (isCalled && outcome === PublishOutcome.accepted) {

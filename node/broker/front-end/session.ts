@@ -172,6 +172,11 @@ export interface Publisher {
   mayStore(route: Route, message: Message): boolean;
   /** Resolves when the messages with very many queues have reached all of them. Null if none is on its way. */
   whenGiven?(): Promise<void> | null;
+  /**
+   * Calls `publish`, and returns the queues that have not confirmed its messages yet. Returns null if some of the messages
+   * have not reached their queues.
+   */
+  queuesOf(publish: () => void): Queue[] | null;
   /** Stops calls of the sink. Pending messages still go to their queues, except as `HELD_BYTES_MAX` says. */
   close(): void;
 }

@@ -23,6 +23,7 @@ import type { Message } from '../../../proto/entry/message.ts';
 import { OPERATION_BYTES_MAX } from '../../../proto/entry/operation.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { QueueQuestion } from '../../../proto/peer/queue-frames.ts';
+import type { TiedLog } from '../../../storage/messages/message-store.ts';
 import type { Carrier, QueuePath } from '../calls/carrier.ts';
 import { REMOVE_IF_EMPTY, REMOVE_IF_UNUSED, TOUCH_DECLARED } from '../calls/questions.ts';
 import { isTakenOver } from '../calls/taken-over.ts';
@@ -138,6 +139,11 @@ export class QueueClient implements LiveQueue, FlowOwner {
 
   private pathFor(bodyBytes: number): QueuePath | null {
     return this.isLeaderConfirmed ? (this.leader.carrier?.pathOf(this.id, bodyBytes) ?? null) : null;
+  }
+
+  get localLog(): TiedLog | null {
+    const isGiven = this.path?.hasRefused?.(this.id) === false && !this.publishes.hasUnsent;
+    return isGiven ? (this.led?.localLog ?? null) : null;
   }
 
   get isUnreachable(): boolean {

@@ -23,6 +23,7 @@ import { UnroutableKeys } from '../exchange/unroutable-keys.ts';
 import type { ClientWatch, Identity, Publisher, PublisherSink, Route } from '../front-end/session.ts';
 import { PublishResult } from '../front-end/session.ts';
 import type { BrokerMeters, PublishMeters } from '../meters/broker-meters.ts';
+import type { Queue } from '../queue/queue.ts';
 import type { Router } from '../topology/router.ts';
 import type { Topology } from '../topology/topology.ts';
 import type { Vhost } from '../topology/vhost.ts';
@@ -208,6 +209,10 @@ export class BrokerPublisher implements Publisher {
 
   whenGiven(): Promise<void> | null {
     return this.writer.whenGiven();
+  }
+
+  queuesOf(publish: () => void): Queue[] | null {
+    return this.writer.queuesOf(publish);
   }
 
   get pauseReason(): string {

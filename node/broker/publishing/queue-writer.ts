@@ -104,6 +104,8 @@ export class QueueWriter
   private blocked: BlockedTargets | null = null;
   /** Null until a message has very many queues. */
   private waiting: WaitingTargets | null = null;
+  /** Null except during `queuesOf`. */
+  private pendingTargets: Set<PublishTarget> | null = null;
   private isCheckDue = false;
   private lastQueue: Queue | null = null;
   private lastTarget: PublishTarget | null = null;
@@ -173,6 +175,7 @@ export class QueueWriter
         if (isPending) this.tracker.expect(token);
         else this.tracker.open(token, message, 2, targets.length);
         isPending = true;
+        this.pendingTargets?.add(this.current(targets[i]!));
       } else if (outcome === PublishOutcome.rejected) isRejected = true;
       else if (outcome === PublishOutcome.unavailable && ++endedCount === targets.length) isRejected = true;
     }
@@ -188,6 +191,16 @@ export class QueueWriter
       this.tracker.close(token);
     }
     return isRejected ? PublishResult.rejected : PublishResult.accepted;
+  }
+
+  /** See `Publisher`. */
+  queuesOf(publish: () => void): Queue[] | null {
+    this.pendingTargets = new Set();
+    publish();
+    const targets = [...this.pendingTargets];
+    this.pendingTargets = null;
+    const isGiven = targets.every(({ buffered }) => buffered.length === 0);
+    return isGiven ? targets.map(({ destination }) => destination.queue) : null;
   }
 
   /** Returns whether the message must be spread over several turns. */

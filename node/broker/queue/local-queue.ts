@@ -16,7 +16,7 @@ import { queueText, resourceText } from '../../../proto/base/resource-text.ts';
 import { TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
-import type { LogBarrier } from '../../../storage/messages/message-store.ts';
+import type { LogBarrier, TiedLog } from '../../../storage/messages/message-store.ts';
 import { Refusal } from '../base/refusal.ts';
 import { QueueCounters } from '../meters/queue-counters.ts';
 import { BoundPlanner } from './bound-planner.ts';
@@ -135,6 +135,10 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
 
   get consumerCount(): number {
     return this.scheduler.count;
+  }
+
+  get localLog(): TiedLog | null {
+    return this.isOpening || this.isDeleted ? null : this.contents.log;
   }
 
   get workText(): string {

@@ -21,6 +21,7 @@ import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { SILENCE_MS_MAX } from '../../../cluster/replication/silence.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { CreditQuestion, Modification, ReleaseCause } from '../../../proto/peer/queue-frames.ts';
+import type { TiedLog } from '../../../storage/messages/message-store.ts';
 import type { Refusal } from '../base/refusal.ts';
 import type { QueueCounters } from '../meters/queue-counters.ts';
 import type { AsideLimit } from './budgets/aside-budget.ts';
@@ -326,6 +327,8 @@ export interface Queue {
   readonly hasLeaderEnded?: boolean;
   /** On a node without a majority: true if consumers get nothing here, but might on other nodes. */
   readonly waitsForNodes?: boolean;
+  /** For `storeTogether`. Null or absent unless every publish so far is in this log, and a settle reaches it at once. */
+  readonly localLog?: TiedLog | null;
 
   /** Adds a message. Hot path. @param token the publisher's sequence number, which increases for each sink */
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome;

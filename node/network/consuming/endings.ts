@@ -14,6 +14,12 @@ export const ENDED_PER_TURN_MAX = 64;
 /** Number of channels and consumers released for one connection before the next connection is served. */
 const SHARE_MAX = 16;
 
+/**
+ * How long the acknowledgements of a transaction wait for its confirms after the client has gone. The client keeps its
+ * deliveries meanwhile. Afterwards they are requeued.
+ */
+export const SETTLES_AFTER_END_MS = 5000;
+
 /** A connection that has ended but still has channels or consumers. */
 export interface Ending {
   /** The number of channels and consumers that are not released yet. */

@@ -185,6 +185,11 @@ export class FakePublisher implements Publisher {
     return this.isStoring;
   }
 
+  queuesOf(publish: () => void): null {
+    publish();
+    return null;
+  }
+
   alarmFor(): null {
     return null;
   }

@@ -173,6 +173,28 @@ test('a large transaction is committed in order, and an open one ends with its c
   assert.equal(await lengthOf('open'), 0);
 });
 
+for (const [results, headers, jobsLeft] of [
+  ['stored', {}, 0],
+  ['refused', { 'x-max-length': 0, 'x-overflow': 'reject-publish' }, 1],
+] as const) {
+  test(`a client leaves after a COMMIT whose message is ${results}: ${jobsLeft} acknowledged jobs remain`, async () => {
+    const [client, jobs] = [await connect(), `${results}-jobs`];
+    await client.request('SEND', { destination: `/queue/${jobs}` });
+    await client.request('SUBSCRIBE', { destination: `/queue/${jobs}`, id: 0, ack: 'client' });
+    const id = (await client.next('MESSAGE')).headers['message-id']!;
+    const transaction = 't';
+    client.send('BEGIN', { transaction });
+    client.send('ACK', { id, transaction });
+    client.send('SEND', { destination: `/queue/${results}-results`, persistent: true, ...headers, transaction });
+    client.socket.end(frameBytes('COMMIT', { transaction }));
+    await client.closed();
+    await eventually([jobsLeft, jobsLeft], async () => {
+      const { messages, messages_ready } = await api.ok('GET', `/api/queues/%2F/${jobs}`);
+      return [messages, messages_ready];
+    });
+  });
+}
+
 test('the number of transactions and of their frames is limited', async () => {
   const many = await connect();
   many.socket.write(repeated(TRANSACTIONS_MAX, (transaction) => frameBytes('BEGIN', { transaction })));

@@ -1,13 +1,17 @@
 /**
  * Goal: a large persistent message is written in several small commits. The message exists, and is reported as stored,
- * only after the last commit. If that commit is never written, no data of the message remains.
+ * only after the last commit. If that commit is never written, no data of the message remains, and neither does a settle
+ * that belongs to it.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { WriteBatch } from '../../../storage/database/key-value.ts';
 import { Prefix } from '../../../storage/database/message-keys.ts';
+import type { Tie } from '../../../storage/database/tie.ts';
 import { COMMIT_PARTS_BYTES_MAX, PART_BYTES } from '../../../storage/messages/body-parts.ts';
 import { LevelMessageStore } from '../../../storage/messages/level-message-store.ts';
+import type { QueueLog } from '../../../storage/messages/message-store.ts';
 import { SimDatabase } from '../../support/storage/sim-database.ts';
 import {
   DATABASE_OPTIONS,
@@ -211,4 +215,114 @@ test('closing the store completes a large message that is being written', async 
   const again = await openStore(kv);
   assert.deepEqual(positions(await readWhole(again.log, again.listener, 0, 1)), [0]);
   await again.close();
+});
+
+const tie = (...logs: QueueLog[]) => logs.reduce<Tie | null>((others, log) => log.tieTo!(others), null);
+const medium = (position: number) => queued(position, { body: body(3 * MIB, position) });
+
+/**
+ * Steps on three queues, each of which has a stored message at position 0, and the positions in each queue after the
+ * step.
+ */
+const STEPS: readonly [name: string, step: (logs: QueueLog[], firsts: QueuedMessage[]) => void, after: number[][]][] = [
+  [
+    'a transaction',
+    ([a, b, c], [job]) => {
+      for (const log of [b!, c!]) for (const item of [small(1), medium(2), medium(3), small(4)]) log.append(item);
+      tie(a!, b!, c!);
+      a!.settle(job!);
+    },
+    [[], [0, 1, 2, 3, 4], [0, 1, 2, 3, 4]],
+  ],
+  [
+    'a transaction that takes the unwritten result of another one',
+    ([a, b, c], [job]) => {
+      const result = small(1);
+      b!.append(result);
+      tie(a!, b!);
+      a!.settle(job!);
+      c!.append(large(1));
+      tie(c!, b!);
+      b!.settle(result);
+    },
+    [[], [0], [0, 1]],
+  ],
+  [
+    'a requeue behind a large message, whose copy is requeued again',
+    ([a], [job]) => {
+      const [other, copy, second] = [large(1), small(2), small(3)];
+      a!.append(other);
+      a!.append(copy);
+      a!.settle(job!, copy);
+      a!.append(second);
+      a!.settle(copy, second);
+    },
+    [[1, 3], [0], [0]],
+  ],
+];
+
+for (const [name, step, after] of STEPS) {
+  test(`a crash keeps all or nothing of ${name}`, async () => {
+    for (let commits = 1, isWhole = false; !isWhole; commits++) {
+      const disk = Disk.empty();
+      const before = await openStore(disk.kv);
+      const logs = [1, 2, 3].map((id) => before.store.open(id, 1, before.listener));
+      const firsts = logs.map(() => small(0));
+      for (const [index, log] of logs.entries()) log.append(firsts[index]!);
+      await settledDown(logs[0]!, before.listener);
+      disk.hold();
+      step(logs, firsts);
+      before.log.append(small(0));
+      for (let commit = 0; commit < commits; commit++) await disk.step();
+      const kv = disk.kv.crash();
+      disk.letGo();
+      const { store, log, listener, close } = await openStore(kv);
+      assert.deepEqual(positions(await readWhole(log, listener)), [0], 'other queues do not wait');
+      const found: number[][] = [];
+      for (const id of [1, 2, 3]) found.push(positions(await readWhole(store.open(id, 1, listener), listener, 0, 1)));
+      isWhole = !found[0]!.includes(0);
+      assert.deepEqual(found, isWhole ? after : [[0], [0], [0]], `after ${commits} commits`);
+      assert.ok(isWhole ? commits > 1 && leftIn(kv).marks === 0 : commits <= COMMITS);
+      if (!isWhole) await until(() => leftIn(kv).parts + leftIn(kv).marks === 0, 'what was left is swept away');
+      assert.ok(Math.max(...disk.commitBytes) < COMMIT_PARTS_BYTES_MAX + PART_BYTES + 64 * 1024);
+      await close();
+    }
+  });
+}
+
+test('a message whose copy is acknowledged before it is written stays removed', async () => {
+  const disk = Disk.empty();
+  const { log, listener, close } = await openStore(disk.kv);
+  const [original, copy] = [small(0), small(1)];
+  log.append(original);
+  await settledDown(log, listener);
+  log.append(copy);
+  log.settle(original, copy);
+  log.settle(copy);
+  await close();
+  const again = await openStore(disk.kv.crash());
+  assert.deepEqual(await readWhole(again.log, again.listener), []);
+  await again.close();
+});
+
+test('the deletion of a tied queue lets the others finish their transaction', async () => {
+  const disk = Disk.empty();
+  const { store, log, listener, close } = await openStore(disk.kv);
+  const job = small(0);
+  log.append(job);
+  await settledDown(log, listener);
+  disk.hold();
+  const results = store.open(1, 1, new Listener());
+  results.append(large(0));
+  tie(log, results);
+  log.settle(job);
+  log.barrier(listener, 5);
+  await disk.step();
+  await until(() => !disk.isIdle, 'the next commit');
+  assert.ok(!listener.barriers.includes(5));
+  results.remove();
+  disk.letGo();
+  await until(() => listener.barriers.includes(5) && leftIn(disk.kv).parts + leftIn(disk.kv).marks === 0);
+  assert.deepEqual(await readWhole(log, listener), []);
+  await close();
 });

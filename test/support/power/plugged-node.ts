@@ -15,6 +15,8 @@ import { readJournal } from './journal.ts';
 import { type Cut, cutPower, fileBytes, type Tear } from './power-cut.ts';
 import { type SyncLayer, syncLayer } from './sync-layer.ts';
 
+const COOKIE = 'the cookie of this test';
+
 export interface PluggedNodeOptions {
   readonly settings?: Readonly<Record<string, string>>;
 }
@@ -96,7 +98,7 @@ export class PluggedNode {
 
   private get environment(): Readonly<Record<string, string>> {
     const lie = this.unsynced === null ? {} : { WARREN_UNSYNCED: this.unsynced };
-    return { ...this.layer.environment, WARREN_SYNC_JOURNAL: this.journalFile, ...lie };
+    return { ...this.layer.environment, WARREN_SYNC_JOURNAL: this.journalFile, RABBITMQ_ERLANG_COOKIE: COOKIE, ...lie };
   }
 
   /** Resolves when LevelDB starts a new write-ahead log for messages, or when `giveUp` is aborted. */
@@ -112,6 +114,14 @@ export class PluggedNode {
         resolve();
       });
     });
+  }
+
+  /**
+   * Makes each further sync take `syncMs`, and kills the process in the sync with this number. The first is 1. Only the
+   * preloaded layer can do that. Call `pull` afterwards.
+   */
+  killInSync(number: number, syncMs: number): void {
+    writeFileSync(`${this.journalFile}.plan`, `${number} ${syncMs}`);
   }
 
   async pull(tear: Tear): Promise<Pulled> {

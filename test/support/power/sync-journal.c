@@ -18,10 +18,15 @@
  *
  * WARREN_TABLE_SYNC_MS delays the sync of each LevelDB table, as on a slow disk.
  * Two write-ahead logs are in use until that sync ends.
+ *
+ * A test can write "<count> <ms>" into the file WARREN_SYNC_JOURNAL.plan. From then
+ * on, each sync takes that long, and the process is killed before the end of the
+ * sync with that number. The first has the number 1.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -36,6 +41,7 @@ static int journal = -1;
 static int synced_copy = -1;
 static char journal_path[2048];
 static atomic_int links;
+static atomic_int planned_syncs;
 static useconds_t table_sync_us;
 
 __attribute__((constructor)) static void open_journal(void) {
@@ -71,11 +77,26 @@ static int is_table(int fd) {
   return bytes > 4 && bytes < (ssize_t)sizeof path && memcmp(path + bytes - 4, ".ldb", 4) == 0;
 }
 
+static void follow_plan(void) {
+  char path[2100];
+  int count;
+  int sync_ms;
+  snprintf(path, sizeof path, "%s.plan", journal_path);
+  FILE *plan = journal < 0 ? NULL : fopen(path, "r");
+  if (plan == NULL) return;
+  int is_complete = fscanf(plan, "%d %d", &count, &sync_ms) == 2;
+  fclose(plan);
+  if (!is_complete) return;
+  usleep((useconds_t)sync_ms * 1000);
+  if (atomic_fetch_add(&planned_syncs, 1) + 1 >= count) kill(getpid(), SIGKILL);
+}
+
 static int sync_and_note(int fd, int (*sync)(int)) {
   struct stat before;
   char line[LINE_BYTES];
   int is_known = fstat(fd, &before) == 0;
   if (table_sync_us > 0 && is_table(fd)) usleep(table_sync_us);
+  follow_plan();
   int result = sync(fd);
   if (result == 0 && is_known) {
     note(line, snprintf(line, sizeof line, "S\t%llu\t%lld\n", (unsigned long long)before.st_ino,
@@ -97,6 +118,7 @@ int fdatasync(int fd) { return sync_and_note(fd, REAL(fdatasync)); }
 ssize_t pwrite64(int fd, const void *bytes, size_t count, off64_t at) {
   ssize_t written = REAL(pwrite64)(fd, bytes, count, at);
   if (written > 0 && synced_copy >= 0 && (fcntl(fd, F_GETFL) & O_DSYNC) != 0) {
+    follow_plan();
     if (REAL(pwrite64)(synced_copy, bytes, (size_t)written, at) != written) _exit(70);
   }
   return written;

@@ -327,7 +327,9 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
     const state = item.storeState;
     if (state === StoreState.none) return;
     this.log.settle(item);
-    if (state === StoreState.pending && item.sink !== null) this.pendingConfirms.onSettledEarly(item);
+    // A log holds the settle of a transaction back. The message is then safe only with the results of that transaction.
+    const isDropped = state === StoreState.pending && item.storeState === StoreState.settled;
+    if (isDropped && item.sink !== null) this.pendingConfirms.onSettledEarly(item);
   }
 
   /** Like `finish`, for a message that the broker has moved elsewhere. A backup may still need its content. */
@@ -382,7 +384,7 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
     else this.requeueAtTail(item, contentOf(item, annotations));
   }
 
-  /** Appends a copy and settles the original. Both changes are in the same commit. */
+  /** Appends a copy and settles the original. A crash keeps at least one of them. */
   private requeueAtTail(item: QueuedMessage, message: Message): void {
     this.backupWatches?.keep(item, message, true);
     const { lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs } = item;
@@ -400,7 +402,7 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
       this.eviction.onDueTime(); // the copy is set aside when it is first in its lane
     }
     this.pendingConfirms.replace(item, copy);
-    if (item.storeState !== StoreState.none) this.log.settle(item);
+    if (item.storeState !== StoreState.none) this.log.settle(item, copy);
   }
 
   onDeadLetterDone(item: QueuedMessage): void {

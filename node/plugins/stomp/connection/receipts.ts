@@ -11,8 +11,10 @@
  */
 import { RingQueue } from '../../../../proto/base/ring-queue.ts';
 import { StompError } from '../../../../proto/stomp/errors.ts';
+import { delay, type Timers } from '../../../base/timers.ts';
 import type { ChannelCounters } from '../../../broker/front-end/front-end.ts';
 import { PublishResult } from '../../../broker/front-end/session.ts';
+import { SETTLES_AFTER_END_MS } from '../../../network/consuming/endings.ts';
 import type { StompConnection } from './connection.ts';
 
 /** Estimated memory of waiting receipts above which the client's input is not read. */
@@ -43,6 +45,8 @@ export class Receipts {
   /** The tokens of the last publishes whose confirm was requested and sent. Only the counters use them. */
   private requestedToken = 0;
   private confirmedToken = 0;
+  /** The highest token of a rejected publish. */
+  private rejectedToken = 0;
   private onSent: (() => void) | null = null;
 
   constructor(connection: StompConnection, counters: ChannelCounters) {
@@ -52,8 +56,11 @@ export class Receipts {
 
   /** Records the immediate result of the publish with `nextToken`. Hot path. */
   onPublish(result: PublishResult): void {
+    if (result === PublishResult.rejected) {
+      this.isLaterRejected = true;
+      this.rejectedToken = this.nextToken;
+    }
     this.nextToken++;
-    if (result === PublishResult.rejected) this.isLaterRejected = true;
     if (result !== PublishResult.pending) return;
     this.laterCount++;
     this.unconfirmedCount++;
@@ -62,6 +69,7 @@ export class Receipts {
   /** Hot path. */
   onPublishDone(token: number, isAccepted: boolean): void {
     this.unconfirmedCount--;
+    if (!isAccepted) this.rejectedToken = Math.max(this.rejectedToken, token);
     const receipt = this.find(token);
     if (receipt === null) {
       this.laterCount--;
@@ -97,6 +105,23 @@ export class Receipts {
       this.sendComplete();
       if (this.connection.input.endCause !== null) resolve();
     });
+  }
+
+  /**
+   * Waits until all publishes are answered, but only for a limited time after the client has gone.
+   * @returns false if some have no answer
+   * @throws StompError if a publish from `firstToken` on was rejected
+   */
+  async whenConfirmed(firstToken: number, timers: Timers): Promise<boolean> {
+    await this.whenSent();
+    if (this.unconfirmedCount > 0 && !this.connection.isEnded) {
+      const answered = new Promise<void>((resolve) => {
+        this.onSent = resolve;
+      });
+      await Promise.race([answered, delay(timers, SETTLES_AFTER_END_MS)]);
+    }
+    if (this.rejectedToken >= firstToken) throw rejection();
+    return this.unconfirmedCount === 0;
   }
 
   /**

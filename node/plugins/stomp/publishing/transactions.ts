@@ -1,6 +1,7 @@
 /**
- * The open transactions of one client. They keep SEND, ACK and NACK in memory, and COMMIT executes them in order. As in
- * RabbitMQ, a commit is not atomic: it has a partial effect if the node fails or a queue rejects a message.
+ * The open transactions of one client. They keep SEND, ACK and NACK in memory, until COMMIT executes them. As in
+ * RabbitMQ, a commit is not atomic: it has a partial effect if the node fails or a queue rejects a message. But ACK and
+ * NACK wait for the confirms of all SEND frames, so a message is not removed without those that were made from it.
  *
  * Source: STOMP 1.2, "BEGIN", "COMMIT" and "ABORT".
  */
@@ -24,7 +25,8 @@ export const TRANSACTIONS_MAX = 1000;
 /** Estimated memory of an ACK or NACK in a transaction. */
 const SETTLE_BYTES = 64;
 
-type Operation = { readonly message: Message; readonly receipt: string | null } | Settle;
+type Send = { readonly message: Message; readonly receipt: string | null };
+type Operation = Send | Settle;
 
 export interface Transaction {
   readonly operations: Operation[];
@@ -92,13 +94,18 @@ export class Transactions {
     const { clock } = context.node.broker;
     let untilMs = clock.monotonicMs() + INPUT_MS_PER_TURN;
     let route: Route | null = null;
-    for (const operation of this.take('COMMIT', headers).operations) {
+    const { operations, publishCount } = this.take('COMMIT', headers);
+    const { nextToken } = receipts;
+    const sendsFirst = [...operations.filter(isSend), ...operations.filter((operation) => !isSend(operation))];
+    for (const [index, operation] of sendsFirst.entries()) {
+      if (index > 0 && index === publishCount && !(await receipts.whenConfirmed(nextToken, context.node.timers)))
+        return;
       if (clock.monotonicMs() > untilMs) {
         await delay(context.node.timers, 0);
         untilMs = clock.monotonicMs() + INPUT_MS_PER_TURN;
       }
       if (connection.isEnded) return;
-      if (!('message' in operation)) {
+      if (!isSend(operation)) {
         await subscriptions.settle(operation);
         continue;
       }
@@ -148,6 +155,10 @@ export class Transactions {
     this.share.remove(transaction.bytes);
     return transaction;
   }
+}
+
+function isSend(operation: Operation): operation is Send {
+  return 'message' in operation;
 }
 
 function idOf(command: string, headers: Headers): string {
