@@ -89,6 +89,11 @@ export class Health {
     return this.conditions.has(nodeId);
   }
 
+  /** Returns the latest round trip on the current link with a node, or 0. */
+  roundTripMsOf(nodeId: string): number {
+    return this.roundTripsMs.get(nodeId) ?? 0;
+  }
+
   severityOf(nodeId: string): Severity {
     const { isDiskStalled, sickness, alarms } = this.of(nodeId);
     if (isDiskStalled) return Severity.stalled;

@@ -6,7 +6,8 @@
  *   disk      it is compared with the peers that write about as much
  *   network   it is compared with the peers that send about as much, unless it has just sent as much without delay
  *
- * Little traffic explains no delay, so such a node is compared with all peers.
+ * Little traffic explains no delay, so such a node is compared with all peers. But on a slow network, little is enough
+ * to fill the links. Round trips do not count while a burst of the node's own data waits there.
  *
  * Pure: the caller passes readings and times. Source: docs/decisions/0049-sick-nodes.md.
  */
@@ -24,12 +25,16 @@ const LITTLE_BYTES_PER_SECOND = 1e6;
 const RATE_MS = 3000;
 /** Time over which the rate that the network has carried without delay is averaged. */
 const CARRIED_MS = 10_000;
+/** Data that needs this much longer than a round trip waits in a queue. It covers the delay of the receiver's report. */
+const QUEUED_MS = 400;
 
 /** What this node measures about itself. Totals count from its start. */
 export interface Readings {
   readonly disk: DiskReading;
   /** Total of the frames for other nodes. */
   readonly sentBytes: number;
+  /** The time for which the oldest of the bulk frames has been on its way. */
+  readonly transitMs: number;
   /** Total of all threads. */
   readonly processorMs: number;
   /** As in `Workload`. */
@@ -60,6 +65,10 @@ export class Slowness {
   private readonly written = new Rate();
   private readonly sent = new Rate();
   private carriedBytesPerSecond = 0;
+  /** The recent peak of `sent` during long round trips. The meter remembers their delay after the sending has ended. */
+  private delayedBytesPerSecond = 0;
+  /** Whether the links are full, since this node has sent more than they had carried. */
+  private isFillingLinks = false;
   private processorMs = 0;
 
   /** @param slowDelayMs the smallest delay that can count as slow */
@@ -84,7 +93,7 @@ export class Slowness {
 
   /** @param times `coveredMs` have passed since the last call, which is `lateMs` more than planned */
   add(
-    { disk, sentBytes, processorMs }: Readings,
+    { disk, sentBytes, transitMs, processorMs }: Readings,
     { coveredMs, lateMs, roundTripMs }: Readonly<Record<'coveredMs' | 'lateMs' | 'roundTripMs', number>>,
     peers: readonly Peer[],
   ): void {
@@ -95,18 +104,27 @@ export class Slowness {
     this.process.add(isBusy ? 0 : lateMs, coveredMs);
     this.disk.add(disk.waitingMs, coveredMs);
     this.disk.raise(disk.syncMs ?? 0, disk.syncsLastedMs);
-    this.network.add(roundTripMs, coveredMs);
     this.written.add(disk.bytesWritten, coveredMs);
     this.sent.add(sentBytes, coveredMs);
-    if (this.network.persistentMs * SLOW_FACTOR >= this.slowDelayMs) return;
+    this.addRoundTrip(roundTripMs, transitMs, coveredMs);
+  }
+
+  private addRoundTrip(roundTripMs: number, transitMs: number, coveredMs: number): void {
+    const sent = this.sent.perSecond;
     const weight = Math.min(1, coveredMs / CARRIED_MS);
-    this.carriedBytesPerSecond += weight * (this.sent.perSecond - this.carriedBytesPerSecond);
+    const isLong = roundTripMs >= this.slowDelayMs;
+    if (this.network.persistentMs < this.slowDelayMs) this.delayedBytesPerSecond = sent;
+    else if (isLong) this.delayedBytesPerSecond = Math.max(sent, (1 - weight) * this.delayedBytesPerSecond);
+    this.isFillingLinks = transitMs > roundTripMs + QUEUED_MS && (this.isFillingLinks || this.isUnusual(sent));
+    this.network.add(this.isFillingLinks ? 0 : roundTripMs, coveredMs);
+    if (isLong || this.isFillingLinks || this.network.persistentMs * SLOW_FACTOR >= this.slowDelayMs) return;
+    this.carriedBytesPerSecond += weight * (sent - this.carriedBytesPerSecond);
   }
 
   /** Returns the cause if this node is slow. The process comes first, because it also delays syncs and round trips. */
   causeAmong(peers: readonly Peer[]): Sickness | null {
     if (this.isMuchSlower(this.process, peers, delayOf)) return 'slow-process';
-    const [written, sent] = [this.written.perSecond, this.sent.perSecond];
+    const [written, sent] = [this.written.perSecond, this.delayedBytesPerSecond];
     const writers = peers.filter(
       ({ workload }) =>
         workload === null ||
@@ -116,11 +134,15 @@ export class Slowness {
     // An idle disk makes no work wait, but it is only as fast as its last syncs.
     const diskDelayOf = ({ delayMs, workload }: Peer): number => Math.max(delayMs, workload?.syncMs ?? 0);
     if (this.isMuchSlower(this.disk, writers, diskDelayOf)) return 'slow-disk';
-    const isUsual = sent < LITTLE_BYTES_PER_SECOND || sent <= MORE_WORK_FACTOR * this.carriedBytesPerSecond;
+    const isUsual = sent < LITTLE_BYTES_PER_SECOND || !this.isUnusual(sent);
     const senders = peers.filter(
       ({ workload }) => isUsual || workload === null || sent <= MORE_WORK_FACTOR * workload.sentBytesPerSecond,
     );
     return this.isMuchSlower(this.network, senders, delayOf) ? 'slow-network' : null;
+  }
+
+  private isUnusual(sentBytesPerSecond: number): boolean {
+    return sentBytesPerSecond > MORE_WORK_FACTOR * this.carriedBytesPerSecond;
   }
 
   private isMuchSlower(meter: DelayMeter, peers: readonly Peer[], delayMsOf: (peer: Peer) => number): boolean {

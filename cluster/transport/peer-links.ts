@@ -90,6 +90,8 @@ export interface PeerLinksOptions {
   readonly onStoppedMember?: (peer: OwnNode) => void;
   /** Called after `onLinkDown`, if the other node has announced that it stops. */
   readonly onFarewell?: (nodeId: string) => void;
+  /** Returns the latest round trip on the link with a node. Long ones extend its time-outs. */
+  readonly roundTripMsOf?: (nodeId: string) => number;
   /** If true, every node that knows the cookie is told that this member is stopped, and gets no link. */
   readonly isBrokerStopped?: boolean;
   /** Takes over connections of warrenctl to the port. */
@@ -169,6 +171,7 @@ export class PeerLinks implements PeerNetwork, LinkHost {
       timings,
       this.linkByNode,
       new OwnPauses(options.clock, options.node.name, options.log),
+      options.roundTripMsOf,
     );
     this.connections = new PeerConnections(options, timings, {
       isLinked: (nodeId) => this.linkByNode.has(nodeId),
@@ -185,6 +188,11 @@ export class PeerLinks implements PeerNetwork, LinkHost {
   /** True while the first attempt to link with some address has neither succeeded nor failed. */
   get isAwaitingAnswers(): boolean {
     return this.connections.isAwaitingAnswers;
+  }
+
+  /** See `LinkHealth`. */
+  get transitMs(): number {
+    return this.health.transitMs;
   }
 
   /**

@@ -103,7 +103,7 @@ export class ClusterNode {
       { closedMs: portClosedMsOf(parts.options.config.values.clusterNodeTimeoutMs) },
     );
     links.subscribe(this.ports);
-    this.replication = new NodeReplication({ ...parts, member, network });
+    this.replication = new NodeReplication({ ...parts, member, links, network });
     metadata.subscribe({
       onChanges: (changes) => {
         if (changes.some(({ table }) => table === 'nodes')) this.updatePeers();
@@ -140,6 +140,7 @@ export class ClusterNode {
       onOtherCluster: (peer) => cluster.outsiders.onOtherCluster(peer),
       onStoppedMember: (peer) => member?.onStoppedMember(peer),
       onFarewell: (nodeId) => member?.onEndSign(nodeId, 'farewell'),
+      roundTripMsOf: (nodeId) => member?.health.roundTripMsOf(nodeId) ?? 0,
       onTool: options.adminEndpoint?.adopt ?? null,
       log: (level, text) => log[level](text),
       timings: linkTimings(patience),

@@ -9,6 +9,7 @@ import type { LeadershipListener } from '../../cluster/replicas/leaderships.ts';
 import { QueuePlacement } from '../../cluster/replicas/queue-placement.ts';
 import { REPLICATION_TICK_MS, ReplicationDriver } from '../../cluster/replicas/replication-driver.ts';
 import { withSessionReplicas } from '../../cluster/replicas/session-replicas.ts';
+import type { PeerLinks } from '../../cluster/transport/peer-links.ts';
 import type { RelayedLinks } from '../../cluster/transport/relay/relayed-links.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { LostDiskWarnings } from '../alarms/lost-disk-warnings.ts';
@@ -33,6 +34,7 @@ export interface NodeReplicationParts {
   readonly turn: TurnQueue;
   readonly node: NodeDefinition;
   readonly member: ClusterMember;
+  readonly links: Pick<PeerLinks, 'transitMs'>;
   readonly network: RelayedLinks;
   readonly warnings: Warnings;
 }
@@ -106,7 +108,7 @@ export class NodeReplication {
   }
 
   private examine(board: BrokerAlarmBoard): void {
-    const { options, stores, member, network } = this.parts;
+    const { options, stores, member, links, network } = this.parts;
     const nowMs = options.clock.monotonicMs();
     const isDiskStalled = stores.stalls.look(nowMs) > options.config.values.clusterDiskStallMaxMs;
     const alarms = { memory: board.isRaised('memory'), disk: board.isRaised('disk') };
@@ -114,7 +116,8 @@ export class NodeReplication {
       this.limit = { millicores: processorLimit(), readAtMs: nowMs };
     const { user, system } = process.cpuUsage();
     const processor = { processorMs: (user + system) / 1000, millicores: this.limit.millicores };
-    const symptoms = { alarms, isDiskStalled, disk: stores.stalls, sentBytes: network.sentBytes, ...processor };
+    const sending = { sentBytes: network.sentBytes, transitMs: links.transitMs };
+    const symptoms = { alarms, isDiskStalled, disk: stores.stalls, ...sending, ...processor };
     member.health.examine(symptoms, nowMs, member.pace.plannedMs);
   }
 

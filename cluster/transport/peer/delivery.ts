@@ -7,7 +7,9 @@
  *   connections. The link is proved when both nodes have received both probes.
  * - While the link is up, the receiver reports how many bulk messages have
  *   arrived. The sender counts its checks without progress while messages are
- *   outstanding; on an idle connection it sends a probe now and then.
+ *   outstanding; on an idle connection it sends a probe now and then. On a slow
+ *   network, one message takes many checks. The receiver then repeats its count
+ *   for as long as bytes arrive, so every report means progress.
  *
  * This class counts checks instead of measuring time, so that a pause of this process is not mistaken for loss.
  */
@@ -15,22 +17,29 @@ import { PeerChannel } from '../../peer-network.ts';
 
 /** Checks without bulk traffic after which a probe is sent. */
 const PROBE_CHECKS = 5;
+const TRANSIT_CHECKS_MAX = 100;
 
 export class Delivery {
   /** True when both nodes have received both probes. */
   isProved = false;
   private readonly heard: [control: boolean, bulk: boolean] = [false, false];
   private isConfirmed = false;
-  /**
-   * Number of bulk messages received from the other node. The next field is the number that was last reported to it.
-   */
+  /** Number of bulk messages received from the other node. */
   private receivedMessages = 0;
-  private reportedMessages = 0;
+  /** Whether bytes have arrived on the bulk connection since the last report. */
+  private isReportDue = false;
   /** Number of bulk messages that the other node has reported as received. */
   private deliveredMessages = 0;
   private idleChecks = 0;
   /** Checks since the last progress while messages were outstanding. */
   stalledChecks = 0;
+  /** For each recent check whose messages have not all arrived: the number of messages that were sent before it. */
+  private readonly sentAtChecks: number[] = [];
+
+  /** The number of checks that the oldest outstanding message has seen, up to `TRANSIT_CHECKS_MAX`. */
+  get transitChecks(): number {
+    return this.sentAtChecks.length;
+  }
 
   /**
    * Records a received probe. Returns true if both probes have now arrived; the caller must then tell the other node.
@@ -57,6 +66,12 @@ export class Delivery {
 
   onBulkMessage(): void {
     this.receivedMessages++;
+    this.isReportDue = true;
+  }
+
+  /** Records bytes of a message that is still incomplete. */
+  onBulkBytes(): void {
+    this.isReportDue = true;
   }
 
   /**
@@ -69,14 +84,15 @@ export class Delivery {
         `the count of received messages is ${messages}, expected at least ${this.deliveredMessages}`,
       );
     }
-    if (messages > this.deliveredMessages) this.stalledChecks = 0;
+    this.stalledChecks = 0;
     this.deliveredMessages = messages;
+    while (this.sentAtChecks.length > 0 && this.sentAtChecks[0]! <= messages) this.sentAtChecks.shift();
   }
 
-  /** Returns the count to report to the other node, or null if it has not changed. */
+  /** Returns the count to report to the other node, or null if nothing has arrived. */
   takeReport(): number | null {
-    if (this.receivedMessages === this.reportedMessages) return null;
-    this.reportedMessages = this.receivedMessages;
+    if (!this.isReportDue) return null;
+    this.isReportDue = false;
     return this.receivedMessages;
   }
 
@@ -98,6 +114,7 @@ export class Delivery {
   check(sentMessages: number, isHeard: boolean, passedChecks = 1): boolean {
     if (sentMessages > this.deliveredMessages) {
       if (isHeard) this.stalledChecks += passedChecks;
+      if (this.sentAtChecks.push(sentMessages) > TRANSIT_CHECKS_MAX) this.sentAtChecks.shift();
       this.idleChecks = 0;
       return false;
     }

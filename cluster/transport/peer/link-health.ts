@@ -8,6 +8,9 @@
  * between the two nodes must synchronise again. That may make the node silent again, so its next link gets a longer
  * time-out.
  *
+ * On a slow network, the nodes' own data fills the queues of the routers. Round trips then take long, and TCP needs
+ * several of them to repeat a lost packet. So no time-out is shorter than that.
+ *
  * This class also ends links whose bulk connection delivers nothing although the control connection works
  * (`delivery.ts`).
  */
@@ -23,6 +26,11 @@ const BUSY_MS = 60_000;
 const BUSY_FACTOR = 2;
 /** A node counts as heard while its last message is younger than this many `lifeMs`. */
 const HEARD_FACTOR = 1.5;
+/** The round trips that a time-out lasts at least, and the limit for that time. */
+const ROUND_TRIPS = 4;
+const ROUND_TRIPS_MS_MAX = 5000;
+/** How long the longest round trip counts. Transfers come in bursts, and each one fills the queues again. */
+const ROUND_TRIP_KEPT_MS = 10_000;
 
 export interface HealthTimings {
   /** Interval of signs of life. */
@@ -38,13 +46,23 @@ export class LinkHealth {
   private readonly timings: HealthTimings;
   private readonly linkByNode: ReadonlyMap<string, PeerLink>;
   private readonly pauses: OwnPauses;
+  private readonly roundTripMsOf: (nodeId: string) => number;
   /** By node: the last time that a link to it ended because of silence. */
   private readonly silentAtMs = new Map<string, number>();
   /** By node: when a link with it last ended because its bulk connection delivered nothing. */
   private readonly stalledAtMs = new Map<string, number>();
+  /** By node: the longest of its recent round trips. */
+  private readonly roundTrips = new Map<string, { readonly ms: number; readonly untilMs: number }>();
   private stopChecks: (() => void) | null = null;
 
-  constructor(clock: Clock, timings: HealthTimings, linkByNode: ReadonlyMap<string, PeerLink>, pauses: OwnPauses) {
+  constructor(
+    clock: Clock,
+    timings: HealthTimings,
+    linkByNode: ReadonlyMap<string, PeerLink>,
+    pauses: OwnPauses,
+    roundTripMsOf = (_nodeId: string): number => 0,
+  ) {
+    this.roundTripMsOf = roundTripMsOf;
     this.pauses = pauses;
     this.clock = clock;
     this.timings = timings;
@@ -60,11 +78,22 @@ export class LinkHealth {
     this.stopChecks = null;
   }
 
+  /** The time for which the oldest bulk message of any link has been on its way. */
+  get transitMs(): number {
+    let checks = 0;
+    for (const link of this.linkByNode.values()) checks = Math.max(checks, link.transitChecks);
+    return (checks * this.timings.lifeMs) / CHECKS_PER_INTERVAL;
+  }
+
   /** @param checks the number of checks that this one stands for */
   private check(checks = 1): void {
     this.pauses.onTimer(this.timings.lifeMs / CHECKS_PER_INTERVAL);
     const nowMs = this.clock.monotonicMs();
-    for (const link of this.linkByNode.values()) {
+    for (const [nodeId, { untilMs }] of this.roundTrips) if (untilMs <= nowMs) this.roundTrips.delete(nodeId);
+    for (const [nodeId, link] of this.linkByNode) {
+      const ms = this.roundTripMsOf(nodeId);
+      if (ms > this.longestRoundTripMs(nodeId))
+        this.roundTrips.set(nodeId, { ms, untilMs: nowMs + ROUND_TRIP_KEPT_MS });
       link.keepAlive(CHECKS_PER_INTERVAL, checks);
       link.checkDelivery(nowMs - link.lastHeardMs < HEARD_FACTOR * this.timings.lifeMs, checks);
       // Judge later, so that data that has already arrived is read first.
@@ -129,16 +158,21 @@ export class LinkHealth {
 
   /** Returns how long the link with this node may be silent. */
   silenceMsOf(nodeId: string): number {
-    return this.timings.silenceMs * this.factorOf(this.silentAtMs, nodeId);
+    return this.timeoutMs(this.timings.silenceMs, this.silentAtMs, nodeId);
   }
 
   /** Returns how long the bulk connection with this node may deliver nothing. */
   stalledMsOf(nodeId: string): number {
-    return this.timings.stalledMs * this.factorOf(this.stalledAtMs, nodeId);
+    return this.timeoutMs(this.timings.stalledMs, this.stalledAtMs, nodeId);
   }
 
-  private factorOf(times: ReadonlyMap<string, number>, nodeId: string): number {
+  private longestRoundTripMs(nodeId: string): number {
+    return this.roundTrips.get(nodeId)?.ms ?? 0;
+  }
+
+  private timeoutMs(usualMs: number, times: ReadonlyMap<string, number>, nodeId: string): number {
     const atMs = times.get(nodeId) ?? Number.NEGATIVE_INFINITY;
-    return this.clock.monotonicMs() - atMs < BUSY_MS ? BUSY_FACTOR : 1;
+    const factor = this.clock.monotonicMs() - atMs < BUSY_MS ? BUSY_FACTOR : 1;
+    return Math.max(usualMs * factor, Math.min(ROUND_TRIPS * this.longestRoundTripMs(nodeId), ROUND_TRIPS_MS_MAX));
   }
 }

@@ -86,6 +86,8 @@ export class PeerLink implements Flushable {
   private quietChecks = 0;
   /** Whether the next write on the control channel may include a report. True at most once per check. */
   private mayReport = false;
+  /** Whether a message has grown since the last check, and is incomplete. Reports may wait behind it in the network. */
+  private isReceiving = false;
   private isOverfull = false;
   private readonly delivery = new Delivery();
   private readonly hasProbes: boolean;
@@ -149,6 +151,11 @@ export class PeerLink implements Flushable {
   /** Number of checks since the bulk connection last delivered something, while data was outstanding. */
   get stalledChecks(): number {
     return this.delivery.stalledChecks;
+  }
+
+  /** Number of checks for which bulk messages have been on their way. */
+  get transitChecks(): number {
+    return this.delivery.transitChecks;
   }
 
   get isOpen(): boolean {
@@ -246,7 +253,9 @@ export class PeerLink implements Flushable {
     if (report !== null) this.sendStep(report);
     this.mayReport = true;
     const { sentMessages } = this.outboxes[PeerChannel.bulk];
-    if (this.delivery.check(sentMessages, isHeard, passedChecks)) this.sendStep({ step: 'probe' }, PeerChannel.bulk);
+    const canReport = isHeard && !this.isReceiving;
+    this.isReceiving = false;
+    if (this.delivery.check(sentMessages, canReport, passedChecks)) this.sendStep({ step: 'probe' }, PeerChannel.bulk);
   }
 
   /**
@@ -330,12 +339,18 @@ export class PeerLink implements Flushable {
         if (!this.isOpen) return;
         this.lastHeardMs = this.host.monotonicMs();
         if (inbox.channel === PeerChannel.bulk) this.delivery.onBulkMessage();
+        this.isReceiving = false;
         try {
           inbox.push(bytes);
         } catch (error) {
           if (!(error instanceof RangeError)) throw error; // a fault of the other end; any other exception is a bug
           this.end('malformed', malformed(this.card.name, error).text);
         }
+      },
+      onProgress: () => {
+        this.lastHeardMs = this.host.monotonicMs();
+        if (inbox.channel === PeerChannel.bulk) this.delivery.onBulkBytes();
+        this.isReceiving = true;
       },
       onClosed,
     };

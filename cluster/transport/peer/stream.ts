@@ -15,6 +15,8 @@ export const WINDOW_BYTES = 2 * 1024 * 1024;
 export interface StreamSink {
   /** Called for each message. The bytes never change. */
   onMessage(bytes: Buffer): void;
+  /** Called when bytes of a message have arrived, and more are missing. A stream on gRPC can't tell. */
+  onProgress?(): void;
   /**
    * Called once. Nothing follows. Not called after `destroy`.
    *
@@ -115,6 +117,10 @@ export abstract class PeerStream {
 
   protected deliver(message: Buffer): void {
     if (!this.isDestroyed) this.sink?.onMessage(message);
+  }
+
+  protected progressed(): void {
+    this.sink?.onProgress?.();
   }
 
   protected closed(reason: string): void {

@@ -136,6 +136,11 @@ export class LinkCarrier implements Carrier, QueuePath, PacedFrames, Flushable {
     return this.hasRoom(PEER_QUEUE_HIGH_BYTES);
   }
 
+  /** The bytes that a new call on the main path has to wait for, apart from those in transit. */
+  get queuedBytes(): number {
+    return this.main.bytes + this.network.queuedBytes(this.nodeId);
+  }
+
   /** Returns the large path, which is flushed at the end of this turn. */
   writeLarge(): PathBacklog {
     this.turn.markDirty(this);
@@ -186,7 +191,7 @@ export class LinkCarrier implements Carrier, QueuePath, PacedFrames, Flushable {
       this.wasLargeFull = true;
       return false;
     }
-    if (this.main.bytes + this.network.queuedBytes(this.nodeId) < PEER_QUEUE_HIGH_BYTES) return true;
+    if (this.queuedBytes < PEER_QUEUE_HIGH_BYTES) return true;
     this.wasFull = true;
     this.awaitDrain();
     return false;

@@ -8,9 +8,13 @@
  * Every consumer may have a small window. Beyond that, it may take as much of its node's limit as remains free, so a
  * fast consumer is not slowed by round trips, and stalled ones leave room for the others.
  *
+ * The larger window is of no use while the link is the bottleneck: further deliveries would only wait there, in front of
+ * the messages of all other clients. It stays open if other traffic has filled the link, which would starve the consumer.
+ *
  * Source: Choudhury and Hahne, dynamic queue length thresholds.
  */
 
+import { PEER_QUEUE_REST_BYTES } from '../../../cluster/peer-network.ts';
 import { NUMBER_MAX } from '../../../proto/peer/queue-frames.ts';
 
 /** Bytes of deliveries between two checkpoints. */
@@ -18,6 +22,8 @@ const CHECKPOINT_BYTES = 256 * 1024;
 export const WINDOW_BYTES_MIN = 2 * CHECKPOINT_BYTES;
 /** Limit of the larger windows of one node's consumers. One consumer can use half of it. */
 export const SHARED_BYTES_MAX = 32 * 1024 * 1024;
+/** A link with this much queued does not run empty. The rounds of large messages stay below it. */
+export const LINK_BUSY_BYTES = 2 * PEER_QUEUE_REST_BYTES;
 
 /** The sum of the windows of one node's consumers. */
 export interface SharedWindow {
@@ -36,9 +42,12 @@ export class DeliveryWindow {
     this.shared = shared;
   }
 
-  get isOpen(): boolean {
+  /** A window that is closed has checkpoints on their way. @param queuedBytes what waits for the link */
+  isOpen(queuedBytes: number): boolean {
     const bytes = this.unreadBytes;
-    return bytes < WINDOW_BYTES_MIN || bytes < SHARED_BYTES_MAX - this.shared.unreadBytes;
+    const sharedBytes = this.shared.unreadBytes;
+    if (bytes < WINDOW_BYTES_MIN) return true;
+    return bytes < SHARED_BYTES_MAX - sharedBytes && (queuedBytes < LINK_BUSY_BYTES || 2 * sharedBytes < queuedBytes);
   }
 
   /** Counts a delivery. Returns true if a checkpoint is due. Hot path. */

@@ -4,6 +4,7 @@ import type { Message } from '../../../proto/entry/message.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { HeldMessage } from '../../../proto/peer/queue-frames.ts';
 import type { Carrier, QueuePath } from '../calls/carrier.ts';
+import { LinkCarrier } from '../calls/link-carrier.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import {
   type CancelReason,
@@ -74,7 +75,8 @@ export class LeaderSideHolder implements ConsumerSink, QueueReplySink {
 
   updateFlow(): void {
     const { carrier } = this.clients;
-    const isWanted = this.isAttached && this.isFlowOpen && this.window.isOpen;
+    const queuedBytes = carrier instanceof LinkCarrier ? carrier.queuedBytes : 0;
+    const isWanted = this.isAttached && this.isFlowOpen && this.window.isOpen(queuedBytes);
     const isOpen = isWanted && carrier?.pathOf(this.queue.id).isOpen === true;
     if (isOpen === this.isQueueOpen) return;
     this.isQueueOpen = isOpen;

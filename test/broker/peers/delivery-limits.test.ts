@@ -4,7 +4,7 @@ import { describe, test } from 'node:test';
 import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import { IMPLICIT_PREFETCH, unsettledMaxOf } from '../../../node/broker/queue/budgets/delivery-budget.ts';
 import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
-import { SHARED_BYTES_MAX, WINDOW_BYTES_MIN } from '../../../node/broker/serving/delivery-window.ts';
+import { LINK_BUSY_BYTES, SHARED_BYTES_MAX, WINDOW_BYTES_MIN } from '../../../node/broker/serving/delivery-window.ts';
 import { tableOf } from '../../support/queues/test-bench.ts';
 import { Client } from '../support/client.ts';
 import { TwoBrokers } from '../support/two-brokers.ts';
@@ -135,8 +135,17 @@ describe('deliveries for a client of another node', () => {
   test('are bounded for each consumer and for the node, and continue when the client reads', async () => {
     const two = cluster();
     const names = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
-    for (const name of names) await fill(two, name, name === 'a' ? COUNT : 70, {}, body);
+    for (const name of names) await fill(two, name, 0);
     const consumers = names.map((name) => stalled(two, name));
+    const publisher = new Client(two.a);
+    for (const name of names) {
+      for (let i = 0; i < (name === 'a' ? COUNT : 70); i++) {
+        publisher.publish(body, name, 1);
+        do two.turns();
+        while (two.networkA.step()); // the link is fast, but nothing comes back
+      }
+    }
+    two.settle();
     const bytes = consumers.map((consumer) => consumer.bytes());
     assert.equal(bytes[0], SHARED_BYTES_MAX / 2);
     assert.equal(bytes.at(-1), WINDOW_BYTES_MIN);
@@ -144,6 +153,35 @@ describe('deliveries for a client of another node', () => {
     queue.setFlow(holder, true);
     two.settle();
     assert.equal(consumers[0]!.bytes(), COUNT * BODY_BYTES);
+  });
+
+  test('do not queue up in front of other clients if the link is slow', async () => {
+    const two = cluster();
+    await fill(two, 'q', COUNT, {}, body);
+    const client = new Client(two.b);
+    client.subscribe({}, client.queue('q'));
+    two.turns();
+    let queuedMax = 0;
+    do {
+      while (two.networkB.step());
+      two.turns();
+      queuedMax = Math.max(queuedMax, two.networkA.queuedBytes());
+    } while (two.networkA.step());
+    assert.ok(queuedMax >= LINK_BUSY_BYTES && queuedMax < 2 * LINK_BUSY_BYTES, `${queuedMax} bytes`);
+    assert.equal(client.deliveries.length, COUNT);
+  });
+
+  test('keep a share of a link that other traffic has filled', async () => {
+    const two = cluster();
+    await fill(two, 'q', COUNT, {}, body);
+    const client = new Client(two.b);
+    client.subscribe({}, client.queue('q'));
+    two.turns();
+    const otherBytes = 4 * 2 ** 20;
+    two.networkA.sent.push(new Uint8Array(otherBytes));
+    while (two.networkB.step());
+    two.turns();
+    assert.ok(two.networkA.queuedBytes() >= 1.5 * otherBytes, `${two.networkA.queuedBytes()} bytes`);
   });
 
   test('continue after a broken link has lost the marks', async () => {

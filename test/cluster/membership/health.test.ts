@@ -22,6 +22,8 @@ interface Trouble {
   /** Megabytes per second. */
   readonly writes?: number;
   readonly sends?: number;
+  /** How long its bulk data waits in full links. */
+  readonly transitMs?: number;
 }
 
 /** The counters of a node. Its disk runs one sync after the other. */
@@ -85,7 +87,8 @@ class Ward {
         const { stalls: disk, sentBytes, processorMs } = machine;
         disk.look(this.nowMs);
         const alarms = { memory: false, disk: isFull };
-        node.examine({ alarms, isDiskStalled: isStalled, disk, sentBytes, processorMs, millicores }, this.nowMs);
+        const readings = { disk, sentBytes, transitMs: troubles[i]?.transitMs ?? networkMs, processorMs, millicores };
+        node.examine({ alarms, isDiskStalled: isStalled, ...readings }, this.nowMs);
         const vitals = { ...node.of(IDS[i]!), heardNumber: 0, heardAgoMs: 0 };
         const alive = { incarnation: 1, appliedIndex: 1, number: 1, isDiskStalled: isStalled, vitals };
         for (const [j, other] of this.nodes.entries()) {
@@ -190,6 +193,29 @@ test('a network that becomes slow under its usual load is sick, although the pee
   const ward = new Ward();
   ward.pass(20_000, [{ sends: 20 }]);
   ward.pass(3000, [{ sends: 20, networkMs: 300 }]);
+  assert.equal(ward.verdicts, 'slow-network - -');
+});
+
+test('a node is not blamed for the delay that its own burst causes on a slow network, but for delay that remains', () => {
+  const ward = new Ward();
+  ward.pass(20_000, [{ sends: 0.01 }]);
+  ward.pass(50, [{ sends: 40 }]);
+  ward.pass(600, [{ sends: 0.01, networkMs: 300 }]);
+  assert.deepEqual(ward.pass(30_000, [{ sends: 0.01, networkMs: 300, transitMs: 5000 }]), ['- - -']);
+  ward.pass(4000, [{ sends: 0.01, networkMs: 300 }]);
+  assert.equal(ward.verdicts, 'slow-network - -');
+});
+
+test('a node is not blamed afterwards for the delay of a transfer that has ended', () => {
+  const ward = new Ward();
+  ward.pass(15_000, [{ sends: 2, networkMs: 800 }]);
+  assert.deepEqual(ward.pass(10_000), ['- - -']);
+});
+
+test('a network that becomes too slow for its usual load is sick', () => {
+  const ward = new Ward();
+  ward.pass(20_000, [{ sends: 20 }]);
+  ward.pass(3000, [{ sends: 20, networkMs: 300, transitMs: 5000 }]);
   assert.equal(ward.verdicts, 'slow-network - -');
 });
 

@@ -39,6 +39,35 @@ test('the stall time-out of a slow bulk connection is doubled, unless full-size 
   assert.equal(life.stalledMsOf('b'), 1000);
 });
 
+test('the time-outs of a link last four of its longest recent round trips, up to 5 s', () => {
+  let [nowMs, roundTripMs] = [0, 0];
+  const clock = { monotonicMs: () => nowMs } as Clock;
+  const link = { card: { nodeId: 'b' }, lastHeardMs: Infinity, stalledChecks: 0, keepAlive() {}, checkDelivery() {} };
+  const timings = { lifeMs: 300, silenceMs: 600, stalledMs: 1000 };
+  const links = new Map([['b', link as never]]);
+  const life = new LinkHealth(clock, timings, links, new OwnPauses(clock, 'a', () => {}), () => roundTripMs);
+  let check = (): void => {};
+  life.start({
+    every(_intervalMs, run) {
+      check = run;
+      return () => {};
+    },
+  });
+  for (const [afterMs, measuredMs, timeouts] of [
+    [100, 140, [600, 1000]],
+    [100, 200, [800, 1000]],
+    [100, 900, [3600, 3600]],
+    [9000, 1, [3600, 3600]],
+    [1000, 1, [600, 1000]],
+    [100, 30_000, [5000, 5000]],
+  ] as const) {
+    nowMs += afterMs;
+    roundTripMs = measuredMs;
+    check();
+    assert.deepEqual([life.silenceMsOf('b'), life.stalledMsOf('b')], timeouts, `at ${nowMs} ms`);
+  }
+});
+
 test('the time-outs of links grow with the node time-out, and never shrink', () => {
   const usual = { handshakeMs: 5000, silenceMs: 600, stalledMs: 1000, provingMs: 1500 };
   assert.deepEqual(

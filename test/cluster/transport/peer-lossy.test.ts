@@ -4,17 +4,19 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { startNodes, TestNode, untilLinked } from './support/peer-nodes.ts';
+import { startNodes, TestNode, type TestNodeOptions, untilLinked } from './support/peer-nodes.ts';
 import { Wire } from './support/wire.ts';
 
 const withinMs = { timeout: 60_000 };
 /** Larger than any message of a handshake, and smaller than a probe. */
 const SMALL_BYTES = 2000;
 const watchful = { timings: { lifeMs: 60, stalledMs: 300, provingMs: 300 } };
+/** They leave room for a busy machine. */
+const impatient = { timings: { lifeMs: 60, stalledMs: 1000, silenceMs: 1000 } };
 
-async function linked(context: Parameters<typeof startNodes>[0], ids = 'af') {
-  const a = new TestNode({ name: 'rabbit@a', nodeId: ids[0]!.repeat(32), ...watchful });
-  const b = new TestNode({ name: 'rabbit@b', nodeId: ids[1]!.repeat(32), ...watchful });
+async function linked(context: Parameters<typeof startNodes>[0], ids = 'af', timings: TestNodeOptions = watchful) {
+  const a = new TestNode({ name: 'rabbit@a', nodeId: ids[0]!.repeat(32), ...timings });
+  const b = new TestNode({ name: 'rabbit@b', nodeId: ids[1]!.repeat(32), ...timings });
   await startNodes(context, a, b);
   const wire = await Wire.to(b.links.port);
   context.after(() => wire.close());
@@ -41,6 +43,18 @@ for (const isBusy of [false, true]) {
     await untilLinked(a, b);
     a.send(b, 'after', 1);
     await b.until(() => b.texts.includes('after'));
+  });
+}
+
+for (const channel of [0, 1] as const) {
+  const which = channel === 0 ? 'control' : 'bulk';
+  test(`a link stays up while one ${which} message takes longer than its time-outs`, withinMs, async (context) => {
+    const { a, b, wire, link } = await linked(context, 'af', impatient);
+    await link();
+    wire.bytesPerStep = 1600;
+    a.sendBytes(b, Buffer.alloc(256 * 1024), channel);
+    await b.until(() => b.received.length > 0 || b.events.length > 1);
+    assert.deepEqual([a.events, b.events], [['up rabbit@b 1'], ['up rabbit@a 1']]);
   });
 }
 

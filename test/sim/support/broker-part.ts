@@ -180,6 +180,7 @@ export class BrokerPart implements NodePart {
         isDiskStalled,
         disk,
         sentBytes: process.network.sentBytes,
+        transitMs: 0,
         processorMs: 0,
         millicores: 1000,
       };

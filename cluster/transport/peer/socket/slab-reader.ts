@@ -40,6 +40,11 @@ export class SlabReader {
     this.sink = sink;
   }
 
+  /** Whether the bytes that were read end inside a message. */
+  get isInMessage(): boolean {
+    return this.end > this.start;
+  }
+
   /** Returns the memory for the next read. */
   nextBuffer(): Buffer {
     return this.slab.subarray(this.end);

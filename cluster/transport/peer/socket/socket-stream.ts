@@ -92,6 +92,7 @@ export class SocketStream extends PeerStream implements ReadTarget, SlabSink {
 
   onRead(bytes: number): boolean {
     this.reader.onRead(bytes);
+    if (this.reader.isInMessage) this.progressed();
     if (!this.reader.isAdmitted) {
       this.unprovedBytes += Math.max(bytes, PIECE_BYTES);
       if (this.unprovedBytes > UNPROVED_BYTES_MAX)

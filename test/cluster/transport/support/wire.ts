@@ -24,6 +24,9 @@ export class Wire {
   /** A connection that has delivered this text delivers nothing more. */
   lastText: string | null = null;
 
+  /** Each connection passes at most one piece of this size every 10 ms. */
+  bytesPerStep = Number.POSITIVE_INFINITY;
+
   private constructor(server: Server, port: number) {
     this.server = server;
     this.port = port;
@@ -86,6 +89,12 @@ export class Wire {
       this.sockets.add(from);
       from.setNoDelay(true);
       from.on('data', (bytes: Buffer) => {
+        if (bytes.length > this.bytesPerStep) {
+          from.pause().unshift(bytes.subarray(this.bytesPerStep));
+          setTimeout(() => from.resume(), 10);
+          to.write(bytes.subarray(0, this.bytesPerStep));
+          return;
+        }
         if (to === far) this.onPassing(bytes);
         const isLost = bytes.length > this.pieceBytesMax && this.isLimited(number);
         // A lost piece may begin with a small packet that was read together with it.
