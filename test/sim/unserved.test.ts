@@ -102,7 +102,7 @@ test('a node that is cut off closes after a minute the connections that wait', a
   life.connect(node);
 });
 
-test('a node that is cut off refuses one login for each connection that it has closed', async () => {
+test('a node that is cut off refuses two logins for each connection that it has closed', async () => {
   const life = await Backlog.begin(SINGLE, 0);
   const { world, leader: node } = life;
   life.cutOff(node);
@@ -122,8 +122,8 @@ test('a node that is cut off refuses one login for each connection that it has c
       return true;
     }
   };
-  const logins = [{ user: 'other' }, { clientId: 'device' }, {}, {}, {}];
-  assert.deepEqual(logins.map(isRefused), [false, false, true, true, false]);
+  const logins = [{ user: 'other' }, { clientId: 'device' }, {}, {}, {}, {}, {}];
+  assert.deepEqual(logins.map(isRefused), [false, false, true, true, true, true, false]);
 });
 
 for (const [what, blackoutMs] of [

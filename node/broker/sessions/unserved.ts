@@ -10,7 +10,7 @@
  *   majority deletes it after that minute.
  *
  * Some libraries, such as Celery's, try their next address only if they cannot connect. So for each such connection, a
- * node that is cut off also refuses one login of the same application.
+ * node that is cut off also refuses two logins of the same application.
  *
  * Waiting costs the data plane nothing: the waiters are polled, and only without a majority.
  *
@@ -32,6 +32,8 @@ import type { Queue } from '../queue/queue.ts';
 
 /** Connections that one check closes. The next checks close the others, so that the event loop is not blocked. */
 const CLOSES_PER_CHECK_MAX = 1000;
+/** Celery tries its first address twice. */
+const REFUSALS_PER_CLOSE = 2;
 /** Longer than the usual pause before a client reconnects. */
 const REFUSAL_MS = 10_000;
 /** Links also break for a moment on an overloaded machine, which must not send its clients away. */
@@ -121,7 +123,7 @@ export class UnservedClients {
   onDismissed(identity: ClientConnection['identity']): void {
     if (this.cutOff === '') return;
     const key = applicationOf(identity);
-    const count = (this.refusals.get(key)?.count ?? 0) + 1;
+    const count = (this.refusals.get(key)?.count ?? 0) + REFUSALS_PER_CLOSE;
     this.refusals.set(key, { count, untilMs: this.parts.clock.monotonicMs() + REFUSAL_MS });
   }
 
