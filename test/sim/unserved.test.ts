@@ -122,8 +122,18 @@ test('a node that is cut off refuses two logins for each connection that it has 
       return true;
     }
   };
-  const logins = [{ user: 'other' }, { clientId: 'device' }, {}, {}, {}, {}, {}];
-  assert.deepEqual(logins.map(isRefused), [false, false, true, true, true, true, false]);
+  const logins = [
+    { user: 'other' },
+    { clientId: 'device' },
+    { program: 'shop' },
+    { connectionName: '10.0.0.2:4711 -> 10.0.0.1:5672' },
+    {},
+    {},
+    {},
+    {},
+    {},
+  ];
+  assert.deepEqual(logins.map(isRefused), [false, false, false, false, true, true, true, true, false]);
 });
 
 for (const [what, blackoutMs] of [

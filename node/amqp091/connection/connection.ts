@@ -239,7 +239,8 @@ export class Connection implements ChannelHost, SocketListener, ClientConnection
   onOpen(login: AcceptedLogin, vhost: string): void {
     const { broker, log } = this.context;
     try {
-      this.openSession = broker.openSession(identityOf(this.context, this.socket, login, { vhost }));
+      const identity = identityOf(this.context, this.socket, login, { vhost });
+      this.openSession = broker.openSession({ ...identity, program: this.handshake.program });
     } catch (error) {
       // Expected: no such vhost, no permission, a limit. All get 530 (behaviours 13, 14, 146, 147).
       if (error instanceof Refusal && error.kind !== 'unavailable')

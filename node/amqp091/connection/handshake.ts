@@ -12,6 +12,7 @@
 import { ReplyCode } from '../../../proto/amqp091/errors.ts';
 import { EMPTY_TABLE, type FieldTable, findField } from '../../../proto/amqp091/field-table.ts';
 import type { ConnectionStartOk, ConnectionTuneOk, Method } from '../../../proto/amqp091/methods.generated.ts';
+import { plainValue } from '../../../proto/amqp091/plain-table.ts';
 import type { ProtocolVersion } from '../../../proto/amqp091/versions.ts';
 import { Undecided } from '../../access/access.ts';
 import { Refusal } from '../../broker/base/refusal.ts';
@@ -44,6 +45,15 @@ export class Handshake {
 
   constructor(connection: Connection) {
     this.connection = connection;
+  }
+
+  /** Names the client's library and application. Libraries number their connections, so digits are left out. */
+  get program(): string {
+    const fields = ['product', 'connection_name'].map((name) => findField(this.clientProperties, name));
+    return fields
+      .map((field) => (field?.t === 'S' ? plainValue(field) : ''))
+      .join(' ')
+      .replace(/\d/g, '');
   }
 
   start(version: ProtocolVersion): void {

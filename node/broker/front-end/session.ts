@@ -33,6 +33,8 @@ export interface Identity {
   readonly connectionName: string;
   /** The value of {client_id} in topic permissions, if the protocol has client ids. */
   readonly clientId?: string;
+  /** What the client says about its program. It stays the same when the client connects again. */
+  readonly program?: string;
 }
 
 export interface DeclareExchange {
@@ -183,8 +185,8 @@ export interface Publisher {
 
 /** A publisher, consumer or request, which may have to wait for other nodes. */
 export interface Waiter {
-  /** Returns a number that stays the same until there is progress, or null if it does not wait. */
-  waitingFor(waitsForNodes: (queue: Queue) => boolean): number | null;
+  /** Returns a number that stays the same until there is progress, or null if it waits for no such queue. */
+  waitingFor(isServedElsewhere: (queue: Queue) => boolean): number | null;
   /** Names a queue that does not answer its publishes, with the node. */
   readonly stuckQueue?: string | null;
   /** Called before its connection is closed because it has waited too long. */
@@ -194,7 +196,7 @@ export interface Waiter {
 /** Closes a connection that this node cannot serve (sessions/unserved.ts). */
 export interface ClientWatch {
   readonly waiters: { add(waiter: Waiter): void; delete(waiter: Waiter): void };
-  /** Null while this node has a majority, or may only need new links after a pause. */
+  /** Null while this node has a majority, or may have one again in a moment. */
   readonly whyNoMajority: string | null;
   /** Closes the connection, so that the client connects again. */
   dismiss(text: string): void;

@@ -214,6 +214,8 @@ export class UnservedClients {
 }
 
 /** Returns what the connections of one application have in common. Several applications often share a user. */
-function applicationOf({ user, vhost, protocol, clientId }: ClientConnection['identity']): string {
-  return JSON.stringify([user, vhost, protocol, clientId]);
+function applicationOf(identity: ClientConnection['identity']): string {
+  const { user, vhost, protocol, clientId, program, connectionName } = identity;
+  const host = /^(.*):\d+ -> /.exec(connectionName)?.[1];
+  return JSON.stringify([user, vhost, protocol, clientId, program, host]);
 }
