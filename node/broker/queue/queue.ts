@@ -126,6 +126,8 @@ export interface ConsumerSink {
   onCancelled(holder: HolderId, reason: CancelReason): void;
   /** Called when a delivery has exceeded the ack timeout. All unsettled messages of the holder were requeued. */
   onAckTimeout(holder: HolderId, timeoutMs: number): void;
+  /** Returns for how long the client's node has had no link since this time. That does not count for the ack timeout. */
+  unlinkedMsSince?(monotonicMs: number): number;
   /** Called before the subscription is repeated on a new link or to a new leader (rule 35). */
   onResubscribing?(holder: HolderId): void;
   /** Called when the leader has accepted the repeated subscription. */

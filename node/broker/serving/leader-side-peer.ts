@@ -13,6 +13,7 @@
 import type { FeatureName } from '../../../cluster/metadata/features.ts';
 import { SILENCE_MS_MAX } from '../../../cluster/replication/silence.ts';
 import { dueMs } from '../../../proto/base/clock.ts';
+import { Intervals } from '../../../proto/base/intervals.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import {
@@ -67,6 +68,9 @@ export interface LeaderSidePeerContext {
   hasFeature(name: FeatureName): boolean;
 }
 
+/** Added to each time without a link. A link breaks only after a silence, and the node repeats its settles afterwards. */
+const GAP_MARGIN_MS = 1000;
+
 export class LeaderSidePeer implements QueueRequestHandler, HoldingNode, PublishingNode, DeadlineItem {
   deadlineIndex = -1;
   deadlineAtMs = Number.POSITIVE_INFINITY;
@@ -82,7 +86,9 @@ export class LeaderSidePeer implements QueueRequestHandler, HoldingNode, Publish
   private readonly holders = new LeaderSideHolders(this);
   private readonly settles = new Map<number, SettleAnswers>();
   private isKeeping: boolean;
-  private detachedAtMs = 0;
+  /** Null while there is a link. */
+  private detachedAtMs: number | null = null;
+  private readonly gaps = new Intervals();
   private lastReply = 0;
   private knownPublisherId = 0;
   private asker = new LinkAsker(this);
@@ -120,6 +126,8 @@ export class LeaderSidePeer implements QueueRequestHandler, HoldingNode, Publish
   attach(carrier: Carrier): void {
     this.endAsker();
     this.carrier = carrier;
+    if (this.detachedAtMs !== null) this.gaps.add(this.detachedAtMs, this.gapEndMs);
+    this.detachedAtMs = null;
     this.context()?.deadlines.set(this, Number.POSITIVE_INFINITY);
     for (const holder of this.holders.all()) holder.isAttached = false;
   }
@@ -136,6 +144,15 @@ export class LeaderSidePeer implements QueueRequestHandler, HoldingNode, Publish
     const context = this.context();
     this.detachedAtMs = context?.monotonicMs() ?? 0;
     context?.deadlines.set(this, this.detachedAtMs + SILENCE_MS_MAX);
+  }
+
+  unlinkedMsSince(sinceMs: number): number {
+    const currentMs = this.detachedAtMs === null ? 0 : this.gapEndMs - Math.max(this.detachedAtMs, sinceMs);
+    return this.gaps.msSince(sinceMs) + currentMs;
+  }
+
+  private get gapEndMs(): number {
+    return (this.context()?.monotonicMs() ?? 0) + GAP_MARGIN_MS;
   }
 
   /** Requeues all messages of the node's clients, because the node has died or restarted. */
@@ -165,7 +182,7 @@ export class LeaderSidePeer implements QueueRequestHandler, HoldingNode, Publish
   /** Ends the grace period. Sequence numbers are kept, because the node may still repeat publishes. */
   advance(nowMs: number): void {
     const context = this.context()!;
-    const untilMs = dueMs(context, this.detachedAtMs, SILENCE_MS_MAX);
+    const untilMs = dueMs(context, this.detachedAtMs!, SILENCE_MS_MAX);
     if (nowMs < untilMs) context.deadlines.set(this, untilMs);
     else this.holders.dropAll();
   }

@@ -91,7 +91,8 @@ export class QueueTimers {
     for (const holder of [...this.queue.unsettled.all()]) {
       const oldestMs = holder.oldestDeliveryMs;
       if (oldestMs === null) continue;
-      const untilMs = dueMs(this.context.clock, oldestMs, holder.timeoutMs);
+      const unlinkedMs = holder.sink?.unlinkedMsSince?.(oldestMs) ?? 0;
+      const untilMs = dueMs(this.context.clock, oldestMs, holder.timeoutMs + unlinkedMs);
       if (untilMs > nowMs) {
         this.watchTimeout(untilMs);
         continue;
