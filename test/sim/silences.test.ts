@@ -137,3 +137,18 @@ for (const activeIndex of [1, 2]) {
     assert.deepEqual(events, [active.name, active.name]);
   });
 }
+
+test('x-expires counts from the answer to a declaration that has waited for a silent node', async () => {
+  const { world, nodes } = await serveQueues(1, 3);
+  const [own, silent] = nodes.filter((node) => node !== world.controller) as [SimNode, SimNode];
+  const plan = { ...world.plans[0]!, name: 'q', arguments: [['x-expires', 3000]] } as const;
+  const sinceMs = world.nowMs;
+  let isAnswered = false;
+  silent.pause();
+  void world.declare(plan, world.connectTo(world.brokerOf(own)!)).then(() => (isAnswered = true));
+  await world.liveUntil(() => isAnswered, 2900, 'the answer');
+  assert.ok(world.nowMs - sinceMs > 300, 'the declaration has not waited');
+  await world.live(2900);
+  assert.notEqual(world.definitionOf('q'), null);
+  await world.liveUntil(() => world.definitionOf('q') === null, 200, 'the expiry');
+});

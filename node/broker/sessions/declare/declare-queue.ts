@@ -98,6 +98,8 @@ export async function declareQueue(
     const made = context.topology.vhosts.get(identity.vhost)?.queues.get(name);
     if (made !== undefined && reply.type === 'created' && made.queue.id === reply.index) {
       context.churn.queuesDeclared++;
+      // The answer may have waited for a silent node, which must not shorten x-expires.
+      if (made.queue.settings.expiresMs !== null) made.queue.touch();
       return made.queue;
     }
     deletedId = null;
