@@ -26,6 +26,7 @@ import { SimReceiver } from './support/sim-receiver.ts';
 import { SimSharer } from './support/sim-sharer.ts';
 import { SimStreams } from './support/sim-streams.ts';
 import { SimTemporary } from './support/sim-temporary.ts';
+import { SimTroubles } from './support/sim-troubles.ts';
 
 const NAMES = ['a@h', 'b@h', 'c@h', 'd@h', 'e@h'];
 const FRAMES = [
@@ -55,7 +56,8 @@ type Variant = Partial<
     | 'hasIsolation'
     | 'hasAbsences'
     | 'hasCredit'
-    | 'hasStreams',
+    | 'hasStreams'
+    | 'hasTroubles',
     boolean
   >
 >;
@@ -72,7 +74,8 @@ export async function brokers(seed: number, variant: Variant = {}): Promise<Brok
     windowBytesMax: largeOneIn > 1000 ? random.pick([3000, 30_000, 1_000_000]) : 1_000_000,
     isLevel: random.oneIn(40) || isAlone || hasDamage || (hasTransient && seed % 3 === 0),
   });
-  world.ledger.isCalm = (random.oneIn(3) && !variant.hasIsolation && !variant.hasAbsences) || isPeaceful;
+  const cutsLinks = variant.hasIsolation || variant.hasAbsences || variant.hasTroubles;
+  world.ledger.isCalm = (random.oneIn(3) && !cutsLinks) || isPeaceful;
   world.ledger.isPeaceful = isPeaceful;
   const sizes = variant.hasAbsences ? [2, 3] : [3, 3, 3, 3, 2, 5];
   const names = NAMES.slice(0, Math.max(random.pick(sizes), hasDepartures ? 3 : 2));
@@ -88,15 +91,17 @@ export async function brokers(seed: number, variant: Variant = {}): Promise<Brok
   const mirrors = (): boolean =>
     world.serving.every(({ member }) => hasFeature(member.metadata.view, 'mirrored_transient_queues'));
   if (hasTransient && !world.options.isLevel) await world.liveUntil(mirrors, 15_000, 'the features');
-  await declareAll(world, random, more, hasSingleCopies, hasTransient);
+  await declareAll(world, random, more, variant, hasTransient);
   if (hasSingleCopies && seed % 2 === 1) world.persistentOneIn = 50;
-  const clients = startClients(world, random, largeOneIn, variant.hasCredit === true);
+  const troubles = variant.hasTroubles ? new SimTroubles(world, seed) : null;
+  await troubles?.start();
+  const clients = startClients(world, random, largeOneIn, variant);
   const logs = variant.hasStreams ? new SimStreams(world, new Random(seed, 27)) : null;
   await logs?.start();
   if (isAlone) await join(world, nodes, isServing);
   else if (hasTransient) world.after(300, () => world.plans.map((plan) => world.setPolicy(plan)));
   world.watchReplicas();
-  const untilMs = world.nowMs + 3000;
+  const untilMs = world.nowMs + (troubles === null ? 3000 : 6000);
   const leavers = new SimDepartures(world, new Random(seed, 24), nodes);
   if (hasDepartures) leavers.start();
   if (hasDamage) damageRecords(world, new Random(seed, 25), nodes[seed % nodes.length]!, untilMs);
@@ -107,11 +112,12 @@ export async function brokers(seed: number, variant: Variant = {}): Promise<Brok
     if (hasDamage) logs?.damage(nodes[seed % nodes.length]!);
     if (variant.hasIsolation) await isolate(world, leaderOfSome(world) ?? nodes[0]!, random.oneIn(2));
     if (variant.hasAbsences) await loseMirror(world, random, leaderOfSome(world) ?? nodes[0]!);
-    fault(world, random, nodes, hasDamage ? COPY_FAULTS : []);
+    if (troubles === null) fault(world, random, nodes, hasDamage ? COPY_FAULTS : []);
+    else await troubles.cause();
     await world.live(50 + random.below(1000));
   }
   leavers.stop();
-  await settle(world, nodes, clients);
+  await settle(world, nodes, clients, troubles);
   await logs?.finish();
   return world;
 }
@@ -129,16 +135,17 @@ async function declareAll(
   world: BrokerWorld,
   random: Random,
   more: Random,
-  hasSingleCopies: boolean,
+  { hasSingleCopies, hasTroubles }: Variant,
   hasTransient: boolean,
 ): Promise<void> {
   const count = 2 + random.below(3);
   for (let i = 0; i < count; i++) world.plans.push(planOf(random, `q${i}`));
-  if (world.plans.some(({ deadLetters }) => deadLetters !== null)) world.plans.push(deadPlan());
+  if (hasTroubles || world.plans.some(({ deadLetters }) => deadLetters !== null)) world.plans.push(deadPlan());
   for (const plan of world.plans) {
     if (hasSingleCopies && plan.name !== 'dead') plan.policy = null;
     plan.mayLose = plan.policy !== null && plan.name !== 'dead' && more.oneIn(10);
     if (plan.mayLose) plan.policy = { ...plan.policy, 'ha-promote-on-failure': 'always' };
+    if (hasTroubles) plan.mayLose = false; // a replica that lacks messages leads only after the others have ended
     plan.isTransient = hasTransient && plan.policy !== null && plan.name !== 'dead';
     // With the database format, such a queue gets its policy while it is in use. The fast store cannot adopt a log.
     if (!plan.isTransient || !world.options.isLevel || world.serving.length === 1) world.setPolicy(plan);
@@ -225,7 +232,8 @@ interface Clients {
   readonly operators: readonly (SimOperator | SimTemporary)[];
 }
 
-function startClients(world: BrokerWorld, random: Random, largeOneIn: number, hasCredit: boolean): Clients {
+function startClients(world: BrokerWorld, random: Random, largeOneIn: number, variant: Variant): Clients {
+  const { hasCredit, hasTroubles } = variant;
   const seeded = (): Random => new Random(random.next(), 22);
   const publishers = Array.from({ length: 1 + random.below(4) }, () => new SimPublisher(world, seeded(), largeOneIn));
   const takers = world.plans.flatMap((plan) =>
@@ -241,7 +249,7 @@ function startClients(world: BrokerWorld, random: Random, largeOneIn: number, ha
     { length: world.ledger.isPeaceful ? 3 : 0 },
     () => new SimTemporary(world, seeded(), users),
   );
-  const operators = [...(random.oneIn(4) ? [new SimOperator(world, seeded())] : []), ...temporaries];
+  const operators = [...(random.oneIn(4) && !hasTroubles ? [new SimOperator(world, seeded())] : []), ...temporaries];
   const receivers = (hasCredit ? [...world.plans, ...world.plans] : []).map(
     (plan) => new SimReceiver(world, seeded(), plan),
   );
@@ -406,9 +414,11 @@ async function settle(
   world: BrokerWorld,
   nodes: readonly SimNode[],
   { publishers, takers, receivers, sharers, operators }: Clients,
+  troubles: SimTroubles | null,
 ): Promise<void> {
   await repair(world, nodes);
   for (const client of [...publishers, ...operators]) client.stop();
+  await troubles?.stop();
   await declareMissing(world);
   const first = (): Copy | undefined => publishers.find((publisher) => !publisher.isIdle)?.firstUnanswered ?? undefined;
   await world.liveUntil(() => first() === undefined, 6000, null);
@@ -426,6 +436,7 @@ async function settle(
   await world.live(1300); // deliveries that no client claims return after GATHER_MS
   await declareMissing(world); // the last command of an operator may have arrived late
   world.isResting = true;
+  await troubles?.untilDone();
   world.checkAtRest(nodes);
   world.checkReplicas();
   await world.checkEqual();
@@ -443,6 +454,7 @@ async function settle(
     if (copy.plan.deadLetters !== null && copy.atMs <= deadSinceMs) return true;
     return !copy.isPersistent && world.deaths > copy.deathsBefore;
   });
+  troubles?.checkEnd();
   for (const [kind, what] of FRAMES) world.tally(what, world.network.framesOfKind.get(kind) ?? 0);
   world.tally('world at rest');
 }
@@ -496,6 +508,11 @@ export function absences(seed: number): Promise<BrokerWorld> {
 /** Each queue also has consumers with credit or a global prefetch. In every second life, leaderships move often. */
 export function credits(seed: number): Promise<BrokerWorld> {
   return brokers(seed, { hasCredit: true, hasMoves: seed % 2 === 0 });
+}
+
+/** The only faults are short, and end no process. No step that cannot be undone may follow (`sim-troubles`). */
+export function troubles(seed: number): Promise<BrokerWorld> {
+  return brokers(seed, { hasTroubles: true });
 }
 
 /** The cluster also has two streams. Some lives begin with one node, move leaderships often, or damage segments. */

@@ -18,9 +18,11 @@ import {
   departures,
   isolation,
   moves,
+  troubles,
 } from './broker-scenario.ts';
 import { ADOPTION_SEEDS, BROKER_SEEDS, CREDIT_SEEDS, DAMAGE_SEEDS, MOVE_SEEDS } from './seeds/brokers.ts';
 import type { BrokerWorld } from './support/broker-world.ts';
+import { TROUBLE_EVENTS } from './support/sim-troubles.ts';
 
 const LIVES = caseCount({ short: 10, long: 40 });
 const ADOPTIONS = caseCount({ short: 3, long: 10 });
@@ -30,6 +32,7 @@ const LIVES_WITH_DAMAGE = 10;
 const LIVES_WITH_ISOLATION = caseCount({ short: 2, long: 10 });
 const LIVES_WITH_CREDIT = 10;
 const LIVES_WITH_MOVES = caseCount({ short: 4, long: 25 });
+const LIVES_WITH_TROUBLES = caseCount({ short: TROUBLE_EVENTS.length, long: 18 });
 /** A node was removed while its link seemed to be up. Its clients kept their deliveries for ten more seconds. */
 const LATE_LINK_SEED = 5140;
 
@@ -118,4 +121,9 @@ test('consumers get exactly their credit, and their drains are answered, whateve
   const counts = await live(credits, [...fromOne(LIVES_WITH_CREDIT), ...CREDIT_SEEDS.map(({ seed }) => seed)]);
   for (const what of ['credit drained', 'delivery beyond a lowered credit', 'surplus of a global prefetch'])
     assert.ok(counts.has(what), what);
+});
+
+test('resets, blackouts, slow links and standstills of some seconds destroy nothing and close no client', async () => {
+  const counts = await live(troubles, fromOne(LIVES_WITH_TROUBLES));
+  for (const what of [...TROUBLE_EVENTS, 'reply queue used', 'delayed job arrived']) assert.ok(counts.has(what), what);
 });

@@ -1,6 +1,6 @@
 /**
  * Runs the simulator from the command line:
- * `node dist/test/sim/main.js --seeds 1000 --from 1 [--scenario faults|founding|replicas|brokers|absences|adoption|cancels|credits|departures|damage|deferrals|isolation|moves|streams|tasks|jobs] [--trace] [--progress] [--until-failure] [--seconds 600]`.
+ * `node dist/test/sim/main.js --seeds 1000 --from 1 [--scenario faults|founding|replicas|brokers|absences|adoption|cancels|credits|departures|damage|deferrals|isolation|moves|streams|tasks|jobs|troubles] [--trace] [--progress] [--until-failure] [--seconds 600]`.
  *
  * Prints how often each event occurred, and the seed of each life with a failed check.
  */
@@ -18,6 +18,7 @@ import {
   isolation,
   moves,
   streams,
+  troubles,
 } from './broker-scenario.ts';
 import { jobs } from './job-scenario.ts';
 import { SCENARIOS } from './metadata-scenario.ts';
@@ -43,6 +44,7 @@ const scenarios: Readonly<Record<string, Live>> = {
   moves,
   tasks,
   jobs,
+  troubles,
 };
 
 const seeds = Number(argument('--seeds', '100'));

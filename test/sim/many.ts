@@ -46,6 +46,7 @@ const RARE_SCENARIOS = [
   'jobs',
   'moves',
   'tasks',
+  'troubles',
   'streams',
 ];
 const RARE_ONE_IN = 20;

@@ -365,4 +365,11 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     to: 'false',
     by: { test: 'sim/waiting-publishes.test.js' },
   },
+  {
+    name: 'x-expires of a new queue counts from the answer to its declaration',
+    file: 'node/broker/sessions/declare/declare-queue.js',
+    from: 'made.queue.touch();',
+    to: '',
+    by: { lives: 'troubles' },
+  },
 ];

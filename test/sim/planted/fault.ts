@@ -16,7 +16,8 @@ export type Catcher =
         | 'jobs'
         | 'moves'
         | 'replicas'
-        | 'tasks';
+        | 'tasks'
+        | 'troubles';
     }
   /** Walks of the replication model in this configuration: `test/cluster/replication/walk-main`. */
   | { readonly walks: string }

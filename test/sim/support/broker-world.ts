@@ -305,8 +305,8 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
       name: plan.name,
       isPassive: false,
       isDurable: plan.isTransient !== true,
-      isExclusive: false,
-      isAutoDelete: false,
+      isExclusive: plan.isExclusive === true,
+      isAutoDelete: plan.isAutoDelete === true,
       arguments: [['x-queue-type', { t: 'S', v: plan.type }], ...tableOf(Object.fromEntries(plan.arguments))],
     });
     this.onPromise(connection.part, made);

@@ -31,6 +31,8 @@ export interface QueuePlan {
   mayLose?: boolean;
   /** The queue is not durable. `SimTransient` says when it may lose messages; the end of a process is no excuse. */
   isTransient?: boolean;
+  readonly isExclusive?: boolean;
+  readonly isAutoDelete?: boolean;
   /** The queue for dead letters. */
   readonly deadLetters: string | null;
   /** Messages that were published before this time may have been purged. */

@@ -16,7 +16,7 @@ import type { ClientWorld } from './sim-publisher.ts';
 
 export const AGAIN_MS = 100;
 
-function copyOf(world: ClientWorld, message: Message): Copy {
+export function copyOf(world: ClientWorld, message: Message): Copy {
   const { messageId } = decodeProperties(message.bytes, message.propertiesStart, message.propertiesEnd);
   return world.ledger.copyOf(messageId);
 }

@@ -74,14 +74,19 @@ export class SimPublisher implements PublisherSink {
       this.world.after(100, () => this.start());
       return;
     }
+    this.openChannel(connection);
+    connection.onLost = () => this.onLost();
+    this.goOn(connection);
+  }
+
+  /** Prepares `publishTo`, for a client that chooses its publishes itself. */
+  openChannel(connection: SimConnection): void {
     this.connection = connection;
     this.publisher = connection.session.createPublisher(this, 1);
     this.channels++;
     this.routes.clear();
     this.token = 0;
     this.isFlowOpen = true;
-    connection.onLost = () => this.onLost();
-    this.goOn(connection);
   }
 
   private goOn(connection: SimConnection): void {
@@ -97,12 +102,19 @@ export class SimPublisher implements PublisherSink {
     return this.isFlowOpen && this.unanswered.size < this.windowMax;
   }
 
-  /** Publishes one message to a queue. Returns false if the queue does not exist. */
-  publishTo(connection: SimConnection, plan: QueuePlan, isLarge: boolean): boolean {
+  /**
+   * Publishes one message to a queue. Returns false if the queue does not exist.
+   * @param queueId needed for the exclusive queue of another connection
+   */
+  publishTo(
+    connection: SimConnection,
+    plan: QueuePlan,
+    isLarge: boolean,
+    queueId = connection.find(plan.name)?.id ?? null,
+  ): boolean {
     const publisher = this.publisher!;
-    const queue = connection.find(plan.name);
     const route = this.routeTo(publisher, plan.name);
-    if (queue === null || route === null) return false;
+    if (queueId === null || route === null) return false;
     const { random, world } = this;
     const isPersistent = random.below(4) > 0 && this.token % world.persistentOneIn === 0;
     const priority = random.below(4);
@@ -110,7 +122,7 @@ export class SimPublisher implements PublisherSink {
     const name = `${connection.name}.${this.channels}`;
     const token = ++this.token;
     const copy = world.ledger.add(
-      (id) => new Copy(id, name, token, plan, queue.id, isPersistent, priority, bytes, world.nowMs),
+      (id) => new Copy(id, name, token, plan, queueId, isPersistent, priority, bytes, world.nowMs),
     );
     copy.deathsBefore = world.deaths;
     const content = message('', plan.name, {
