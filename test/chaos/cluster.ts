@@ -92,6 +92,10 @@ export class ChaosNode {
     return join(this.folder, 'clock');
   }
 
+  get dnsFile(): string {
+    return join(this.folder, 'dns');
+  }
+
   get url(): string {
     return `amqp://${this.place.address}:${this.ports.amqp}`;
   }
@@ -136,6 +140,7 @@ export class ChaosNode {
         ...this.extras.environment,
         WARREN_CHAOS_HOSTS: JSON.stringify(this.place.hosts),
         WARREN_CHAOS_CLOCK: this.clockFile,
+        WARREN_CHAOS_DNS: this.dnsFile,
       },
       outputFile: this.logFile,
     };

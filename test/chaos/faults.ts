@@ -24,6 +24,7 @@ import { linkFaults } from './faults-links.ts';
 import { recordFaults } from './faults-records.ts';
 import { replacedFaults } from './faults-replaced.ts';
 import { sicknessFaults } from './faults-sickness.ts';
+import { troubleFaults } from './faults-troubles.ts';
 import { willFaults } from './faults-wills.ts';
 import { patiently } from './patiently.ts';
 import { CLIENTS } from './wires.ts';
@@ -354,5 +355,6 @@ export function faultsFor(world: World): readonly Fault[] {
     ...recordFaults,
     ...replacedFaults,
     ...willFaults,
+    ...troubleFaults(world),
   ];
 }

@@ -10,12 +10,15 @@ import { execFile } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { CLIENTS, type NodePlace, SMALL_PACKET_BYTES, type Wires } from './wires.ts';
 
 const HOSTS_FOLDER = '/etc/netns';
 /** The priority of the `ip rule` entries that cut a direction. They apply before the normal route lookup. */
 const RULE_PREFERENCE = 10;
+/** In this time, each connection of a link sends something. */
+const RESET_MS = 1000;
 const run = promisify(execFile);
 
 /** A rule of the router's firewall, and the directions whose `join` removes the rule. */
@@ -81,22 +84,25 @@ export class NamespaceWires implements Wires {
   }
 
   async dropLarge(from: number, to: number): Promise<void> {
-    const text = `ip saddr ${this.addressOf(from)} ip daddr ${this.addressOf(to)} meta length > ${SMALL_PACKET_BYTES}`;
+    const text = `ip saddr ${this.addressOf(from)} ip daddr ${this.addressOf(to)} meta length > ${SMALL_PACKET_BYTES} drop`;
     await this.setDrops([...this.drops, { text, directions: [`${from}>${to}`] }]);
   }
 
   async dropConnection(one: number, other: number, pick: number): Promise<void> {
-    const { stdout } = await run('ip', ['netns', 'exec', this.nameOf(one), 'ss', '-Htn', 'state', 'established']);
-    const connections = stdout
-      .split('\n')
-      .map((line) => line.trim().split(/\s+/).slice(2))
-      .filter(([, peer]) => peer?.startsWith(`${this.addressOf(other)}:`));
-    const [near = '', far = ''] = connections[pick % connections.length] ?? [];
-    const portOf = (address: string): string => address.slice(address.lastIndexOf(':') + 1);
+    const connections = await this.connectionsBetween(one, other);
     const directions = [`${one}>${other}`, `${other}>${one}`];
-    const there = `ip saddr ${this.addressOf(one)} tcp sport ${portOf(near)} tcp dport ${portOf(far)}`;
-    const back = `ip saddr ${this.addressOf(other)} tcp sport ${portOf(far)} tcp dport ${portOf(near)}`;
-    await this.setDrops([...this.drops, { text: there, directions }, { text: back, directions }]);
+    const matches = connections[pick % connections.length] ?? [];
+    await this.setDrops([...this.drops, ...matches.map((match) => ({ text: `${match} drop`, directions }))]);
+  }
+
+  /** The router answers the next packet of each end with a reset. */
+  async reset(node: number): Promise<void> {
+    const others = Array.from({ length: this.count }, (_, i) => i + 1).filter((other) => other !== node);
+    const matches = (await Promise.all(others.map((other) => this.connectionsBetween(node, other)))).flat(2);
+    const rules = matches.map((match): DropRule => ({ text: `${match} reject with tcp reset`, directions: [] }));
+    await this.setDrops([...this.drops, ...rules]);
+    await delay(RESET_MS);
+    await this.setDrops(this.drops.filter((rule) => !rules.includes(rule)));
   }
 
   /**
@@ -134,9 +140,23 @@ export class NamespaceWires implements Wires {
     });
   }
 
+  /** Returns for each open connection the firewall's matches for its two directions. */
+  private async connectionsBetween(one: number, other: number): Promise<readonly (readonly string[])[]> {
+    const { stdout } = await run('ip', ['netns', 'exec', this.nameOf(one), 'ss', '-Htn', 'state', 'established']);
+    const portOf = (address: string): string => address.slice(address.lastIndexOf(':') + 1);
+    return stdout
+      .split('\n')
+      .map((line) => line.trim().split(/\s+/).slice(2))
+      .filter(([, peer]) => peer?.startsWith(`${this.addressOf(other)}:`))
+      .map(([near = '', far = '']) => [
+        `ip saddr ${this.addressOf(one)} tcp sport ${portOf(near)} tcp dport ${portOf(far)}`,
+        `ip saddr ${this.addressOf(other)} tcp sport ${portOf(far)} tcp dport ${portOf(near)}`,
+      ]);
+  }
+
   private async setDrops(drops: readonly DropRule[]): Promise<void> {
     this.drops = drops;
-    const rules = drops.map(({ text }) => `add rule ip chaos drops ${text} drop`);
+    const rules = drops.map(({ text }) => `add rule ip chaos drops ${text}`);
     const commands = ['flush chain ip chaos drops', ...rules].join('; ');
     this.firewallChange = this.firewallChange.then(() => this.inFirewall(commands));
     await this.firewallChange;

@@ -104,6 +104,10 @@ class Lane {
     }
   }
 
+  reset(): void {
+    this.from.resetAndDestroy();
+  }
+
   private end(): void {
     this.forget();
     this.to.end();
@@ -184,6 +188,12 @@ export class RelayWires implements Wires {
     const dropped = there[pick % there.length];
     for (const { lanes } of directions) {
       for (const lane of lanes) if (lane.connection === dropped?.connection) lane.isDropped = true;
+    }
+  }
+
+  async reset(node: number): Promise<void> {
+    for (const other of this.nodes()) {
+      for (const lane of [...this.direction(node, other).lanes, ...this.direction(other, node).lanes]) lane.reset();
     }
   }
 

@@ -147,7 +147,8 @@ class Run {
     for (const { book } of this.protocols === null ? [load] : [load, this.protocols]) {
       book.unplannedFaults = unplannedFaults;
     }
-    if (wires.dropsNothing !== null) say(`left out: faults that drop some packets of a link (${wires.dropsNothing})`);
+    if (wires.dropsNothing !== null)
+      say(`left out: faults that drop some packets of a link or reset it (${wires.dropsNothing})`);
     if (this.world.slowDisks === null) say('left out: slow and hanging disks (they need Linux and a C compiler)');
     say(`${nodes.length} nodes, wires: ${wires.kind}, seed ${this.options.seed}, ${seconds} s`);
     const untilMs = performance.now() + seconds * 1000;

@@ -33,7 +33,7 @@ export interface Wires {
   join(from: number, to: number): Promise<void>;
   /** Limits the rate from `from` to `to`, and adds a delay. */
   slow(from: number, to: number, limits: { readonly delayMs: number; readonly bytesPerSecond: number }): Promise<void>;
-  /** Null if `dropLarge` and `dropConnection` work. Otherwise, the reason why they do not. */
+  /** Null if `dropLarge`, `dropConnection` and `reset` work. Otherwise, the reason why they do not. */
   readonly dropsNothing: string | null;
   /** Drops packets above `SMALL_PACKET_BYTES` from `from` to `to`, until `join`. */
   dropLarge(from: number, to: number): Promise<void>;
@@ -43,5 +43,7 @@ export interface Wires {
    * @param pick selects the connection: any integer from 0
    */
   dropConnection(one: number, other: number, pick: number): Promise<void>;
+  /** Resets the open connections between this node and the others, as a firewall does. New connections pass. */
+  reset(node: number): Promise<void>;
   close(): Promise<void>;
 }
