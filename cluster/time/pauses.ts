@@ -16,7 +16,7 @@ const DELAY_MS_MIN = 200;
 export class Pauses {
   private readonly clock: Clock;
   private readonly pauses = new Intervals();
-  /** The last time at which the process is known to have run. Infinity before the first tick. */
+  /** The last time at which the process is known to have run. Infinity while nothing calls `tick`. */
   private ranAtMs = Number.POSITIVE_INFINITY;
 
   constructor(clock: Clock) {
@@ -25,6 +25,11 @@ export class Pauses {
 
   tick(): void {
     this.ranAtMs = this.notePause();
+  }
+
+  /** Call it when the ticks end. All later time would otherwise count as paused, and no time limit would end. */
+  stop(): void {
+    this.ranAtMs = Number.POSITIVE_INFINITY;
   }
 
   /** Returns for how long the process has been paused since this monotonic time. */

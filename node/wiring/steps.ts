@@ -67,6 +67,7 @@ export async function openData(options: DataOptions, stops: Stops) {
   stops.add(referencedTimers.every(TIME_TICK_MS, () => time.tick()));
   const { pauses } = time.sharedClock;
   pauses.tick();
+  stops.add(() => pauses.stop());
   stops.add(referencedTimers.every(PAUSES_TICK_MS, () => pauses.tick()));
   return { turn, warnings, tls, stores, name, nodeId: stores.nodeId, incarnation: stores.incarnation, time };
 }

@@ -76,3 +76,10 @@ test('input that is read in the turn of its deadline is in time', async () => {
   limit.cancel();
   await machine.run(1000);
 });
+
+test('time after the stop of a node is no pause, so that the time limits of its last connections end', () => {
+  const machine = new Machine();
+  machine.clock.pauses.stop();
+  machine.nowMs += 5000;
+  assert.equal(machine.clock.pauses.msSince(0), 0);
+});
