@@ -4,6 +4,7 @@
  */
 import * as http from 'node:http';
 import * as https from 'node:https';
+import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 import { errorText } from '../../proto/base/error-text.ts';
 import type { TlsClientOptions } from '../config/settings/tls-client.ts';
 import { checkSupported, secureOptions } from './tls/secure-options.ts';
@@ -31,30 +32,37 @@ export interface HttpAnswer {
 }
 
 /** Maximum number of connections to one server. Further requests wait. */
-const CONNECTIONS_MAX = 50;
+export const CONNECTIONS_MAX = 50;
 const REDIRECTS_MAX = 5;
 
+/** The server has answered with a redirect that is not followed. */
+export class BadRedirect extends Error {}
+
 export class HttpClient {
-  private readonly tls: TlsClientOptions;
   private readonly limits: HttpLimits;
   private readonly plainAgent = new http.Agent({ keepAlive: true, maxSockets: CONNECTIONS_MAX });
-  private secureAgent: https.Agent | null = null;
+  private readonly secureAgent = new https.Agent({ keepAlive: true, maxSockets: CONNECTIONS_MAX });
 
   /** @throws Error for a TLS option that can't be obeyed */
   constructor(tls: TlsClientOptions, limits: HttpLimits) {
     checkSupported(tls);
-    this.tls = tls;
     this.limits = limits;
+    // The files are read for each connection, so that renewed certificates need no restart.
+    this.secureAgent.createConnection = (target, onCreated) => {
+      secureOptions(tls)
+        .then((options) => connectTls({ ...(target as ConnectionOptions), ...options }))
+        .then(
+          (socket) => onCreated?.(null, socket),
+          (fault) => onCreated?.(fault, undefined as never), // the type of Node.js requires a socket
+        );
+      return undefined;
+    };
   }
 
   /** @throws Error with one line that says what failed, without the URL's parameters */
   async send(request: HttpRequest): Promise<HttpAnswer> {
     const isSecure = request.url.protocol === 'https:';
-    if (isSecure && this.secureAgent === null) {
-      const options = await secureOptions(this.tls);
-      this.secureAgent ??= new https.Agent({ keepAlive: true, maxSockets: CONNECTIONS_MAX, ...options });
-    }
-    const agent = (isSecure ? this.secureAgent : null) ?? this.plainAgent;
+    const agent = isSecure ? this.secureAgent : this.plainAgent;
     const where = `${request.url.origin}${request.url.pathname}`;
     let { url } = request;
     for (let count = 0; count <= REDIRECTS_MAX; count++) {
@@ -65,11 +73,11 @@ export class HttpClient {
       const next = isRedirect && answer.location !== null ? URL.parse(answer.location, url.href) : null;
       if (next === null) return answer;
       if (next.origin !== url.origin) {
-        throw new Error(`${where} redirects to ${next.origin}, expected the same origin: configure the new URL`);
+        throw new BadRedirect(`${where} redirects to ${next.origin}, expected the same origin: configure the new URL`);
       }
       url = next;
     }
-    throw new Error(`${where}: more than ${REDIRECTS_MAX} redirects`);
+    throw new BadRedirect(`${where}: more than ${REDIRECTS_MAX} redirects`);
   }
 
   private exchange(request: HttpRequest, agent: http.Agent, isSecure: boolean): Promise<HttpAnswer> {
