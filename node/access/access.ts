@@ -37,7 +37,12 @@ export interface LoginTarget {
   readonly vhost?: string;
   /** The client id, if the protocol has one. */
   readonly clientId?: string;
+  /** Returns whether the connection has ended. A login that still waits for its turn at a server is then dropped. */
+  readonly hasLeft?: () => boolean;
 }
+
+/** What a client learns if its login or permission depends on a server that does not answer. */
+export const UNANSWERED_TEXT = 'the login server does not answer: try again later';
 
 /** Decides about a password that the backends have refused. The limit of attempts and `loopback_users` still apply. */
 export type SecondOpinion = (refusal: RefusedLogin) => Promise<AuthResult>;

@@ -19,6 +19,7 @@ import type { BackendRegistry } from './backends/registry.ts';
 import type { InternalPermissions } from './internal-permissions.ts';
 import { LoginAttempts } from './login-attempts.ts';
 import { LoginLimit } from './login-limit.ts';
+import { LoginServers, type NodeWarnings } from './login-servers.ts';
 import { NodeAccess } from './node-access.ts';
 
 const EXPIRY_CHECK_MS = 1000;
@@ -30,7 +31,7 @@ export interface GuardedBroker {
 }
 
 interface AccessParts extends Basics {
-  readonly warnings: { raise(name: string, text: string): void; clear(name: string): void };
+  readonly warnings: NodeWarnings;
   readonly metadata: MetadataClient;
   readonly permissions: InternalPermissions;
   readonly broker: GuardedBroker;
@@ -38,6 +39,7 @@ interface AccessParts extends Basics {
 
 export interface OpenAccess {
   readonly attempts: LoginAttempts;
+  readonly servers: LoginServers;
   /** The configured backends by name. */
   readonly backends: ReadonlyMap<string, Backend>;
   /** Returns the access control for the listeners of a protocol. It counts logins and slows down wrong passwords. */
@@ -59,6 +61,7 @@ export async function openAccess(parts: AccessParts, backends: BackendRegistry):
   const answers = new AnswerCache(clock, config.values.authCacheTtlMs, onRightsChanged);
   const { view } = metadata;
   const onNote = (note: string): void => log.warn(note);
+  const servers = new LoginServers(clock, warnings);
   const stopping = new AbortController();
   const context = {
     backends,
@@ -67,6 +70,7 @@ export async function openAccess(parts: AccessParts, backends: BackendRegistry):
     view,
     permissions,
     answers,
+    servers,
     clock,
     onNote,
     onRightsChanged,
@@ -88,7 +92,7 @@ export async function openAccess(parts: AccessParts, backends: BackendRegistry):
   warnOfMissing(backends, warnings);
   metadata.subscribe({
     onChanges: (changes) => {
-      if (changes.some(({ table }) => table === 'users' || table === 'vhosts')) answers.clear();
+      if (changes.some(({ table }) => table === 'users' || table === 'vhosts')) answers.expire();
     },
   });
   let checkedAtMs = clock.monotonicMs();
@@ -104,6 +108,7 @@ export async function openAccess(parts: AccessParts, backends: BackendRegistry):
   const entries = [...new Set([...access.entries, ...httpAccess.entries])];
   return {
     attempts,
+    servers,
     backends: backends.created,
     forProtocol: (protocol) => guarded(protocol === 'http' ? httpAccess : access, protocol, limit, attempts),
     logInAuthor: (author) => logInAuthor(entries, context, author),
@@ -122,7 +127,7 @@ export async function openAccess(parts: AccessParts, backends: BackendRegistry):
   };
 }
 
-function warnOfMissing(backends: BackendRegistry, warnings: AccessParts['warnings']): void {
+function warnOfMissing(backends: BackendRegistry, warnings: NodeWarnings): void {
   for (const name of backends.created.keys()) {
     const text = `the backend ${name} in auth_backends refuses every login, because no running plugin has it`;
     if (backends.has(name)) warnings.clear(`backend ${name}`);

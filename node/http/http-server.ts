@@ -19,7 +19,7 @@ import { acceptsGzip, complete, type EncodedAnswer, streamed, withoutBody } from
 import { answerOfError } from './errors.ts';
 import type { HttpClient, RequestHandler } from './http-listener.ts';
 import { parseBody } from './json-input.ts';
-import { checkTag, type Login, loginRequired } from './login.ts';
+import { checkTag, type Login, type LoginOptions, loginRequired } from './login.ts';
 import { RequestBodies } from './request-bodies.ts';
 import {
   ApiError,
@@ -40,7 +40,9 @@ export interface HttpServerOptions {
   /** Null if no route needs a login. */
   readonly login: Pick<Login, 'userOf'> | null;
   /** Absent if browsers cannot log in. */
-  readonly sessions?: { userOf(request: Pick<ApiRequest, 'headers' | 'address'>): Promise<ApiUser | null> };
+  readonly sessions?: {
+    userOf(request: Pick<ApiRequest, 'headers' | 'address'>, options: LoginOptions): Promise<ApiUser | null>;
+  };
   /** '' or a path such as `/rabbitmq`. */
   readonly pathPrefix: string;
   readonly bodyBytesMax: number;
@@ -253,16 +255,18 @@ class Routes {
     if (login === null) throw new Error('a route needs a login, but this server has none');
     const { headers } = request;
     const { address } = this.clientOf(request);
+    const needs = route.tag === 'any' ? 'name' : route.ignoresVhosts === true ? 'tag' : 'vhosts';
+    const options: LoginOptions = { needs, hasLeft: () => request.raw.socket.destroyed };
     const isFromUi = headers[UI_HEADER] !== undefined;
     // In the UI, the session takes precedence over a password that the browser has remembered.
     const usesSession = inQuery === null && (isFromUi || headers.authorization === undefined);
     if (sessions !== undefined && headers.cookie !== undefined && usesSession) {
-      const user = await sessions.userOf({ headers, address });
+      const user = await sessions.userOf({ headers, address }, options);
       if (user !== null && (route.method === 'GET' || isFromUi)) return user;
       if (user !== null)
         throw new ApiError(403, 'forbidden', 'a change with a session cookie: expected the header X-Warren-UI');
     }
-    return login.userOf(inQuery ?? headers.authorization, address, route.tag !== 'any').catch((error: unknown) => {
+    return login.userOf(inQuery ?? headers.authorization, address, options).catch((error: unknown) => {
       throw isFromUi && error instanceof ApiError && error.status === 401 ? loginRequired() : error;
     });
   }

@@ -6,7 +6,7 @@
  */
 import { hash } from 'node:crypto';
 import type { MetadataView } from '../../cluster/metadata-client.ts';
-import type { Access, AuthResult, Rights } from '../access/access.ts';
+import { type Access, type AuthResult, type LoginTarget, type Rights, UNANSWERED_TEXT } from '../access/access.ts';
 import { AskedRights } from '../access/asked-rights.ts';
 import { type Credentials, parseAuthorization } from '../access/authorization.ts';
 import { UserRights } from '../access/internal-permissions.ts';
@@ -26,6 +26,14 @@ const REFUSALS: Readonly<Record<UserTag, string>> = {
 
 export type AccessOfUsers = Pick<Access, 'authenticate'>;
 
+export interface LoginOptions extends Pick<LoginTarget, 'hasLeft'> {
+  /**
+   * What the route needs to know about the user. Each value includes the earlier ones, and the default is the last.
+   * Without `vhosts`, the route must ask `rights` instead of `mayEnter`.
+   */
+  readonly needs?: 'name' | 'tag' | 'vhosts';
+}
+
 export class Login {
   private readonly access: AccessOfUsers;
   private readonly view: MetadataView;
@@ -44,38 +52,38 @@ export class Login {
     this.onRefused = onRefused;
   }
 
-  /** @throws ApiError 400, 401 or 429 */
-  async userOf(authorization: string | undefined, address: string, needsTag = true): Promise<ApiUser> {
+  /** @throws ApiError 400, 401, 429 or 503 */
+  async userOf(authorization: string | undefined, address: string, options?: LoginOptions): Promise<ApiUser> {
     if (this.isTokenOnly && !/^bearer /i.test(authorization ?? '')) {
       throw new ApiError(401, 'not_authorised', 'HTTP access denied: basic auth disabled, expected a Bearer token');
     }
     if (authorization === undefined) throw new MissingCredentials();
-    return this.userWith(credentialsOf(authorization), address, needsTag);
+    return this.userWith(credentialsOf(authorization), address, options);
   }
 
-  /**
-   * @param needsTag false for a route that any user may call. It must ask `rights` instead of `mayEnter`.
-   * @throws ApiError 401 or 429
-   */
-  async userWith({ name, password }: Credentials, address: string, needsTag = true): Promise<ApiUser> {
+  /** @throws ApiError 401, 429 or 503 */
+  async userWith({ name, password }: Credentials, address: string, options: LoginOptions = {}): Promise<ApiUser> {
+    const { needs = 'vhosts', ...target } = options;
     if (this.isTokenOnly && name !== '') throw notAuthorised('passwords are disabled, expected a login with OAuth 2');
-    const result = await this.access.authenticate(name, password, address);
+    const result = await this.access.authenticate(name, password, address, target);
     if (result.type === 'refused') {
       if (result.retryAfterMs !== undefined) throw new ApiError(429, 'too_many_requests', result.reason);
       this.onRefused(refusedLoginText(name, result.reason), address);
+      if (result.isUnanswered === true) throw unanswered();
       throw new ApiError(401, 'not_authorized', result.isExpired === true ? 'the token has expired' : 'Not_Authorized');
     }
     const { rights } = result;
     const rightsKey =
       rights instanceof UserRights ? '' : hash('sha256', JSON.stringify([address, name, password]), 'base64');
     const user = new LoggedIn(result, rightsKey);
-    if (!needsTag) return user;
+    if (needs === 'name') return user;
     // Only log here. `checkTag` refuses the request.
     if (!user.has('management')) this.onRefused(refusedLoginText(user.name, 'the user has no management tag'), address);
     const permissions = rights instanceof SplitRights ? rights.permissions : rights;
-    if (permissions instanceof AskedRights) {
+    if (needs === 'vhosts' && permissions instanceof AskedRights) {
       const vhosts = user.has('management') ? [...this.view.rows('vhosts')] : [];
       user.vhosts = await permissions.enterable(vhosts.map((vhost) => vhost.name));
+      if (user.vhosts === null) throw unanswered();
     }
     return user;
   }
@@ -136,6 +144,10 @@ class LoggedIn implements ApiUser {
   maySee(vhost: string): boolean {
     return this.has('monitoring') || this.mayEnter(vhost);
   }
+}
+
+function unanswered(): ApiError {
+  return new ApiError(503, 'unavailable', UNANSWERED_TEXT);
 }
 
 function credentialsOf(authorization: string): Credentials {

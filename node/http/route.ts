@@ -158,6 +158,8 @@ export interface Route {
   readonly takesAnyVhost?: boolean;
   /** The user only needs to see the `vhost` (`maySee`). */
   readonly takesVisibleVhost?: boolean;
+  /** The route does not depend on the user's vhosts, so a login server is not asked about them. */
+  readonly ignoresVhosts?: boolean;
   /** If the path has no `vhost`, the header X-Vhost sets this parameter. RabbitMQ's web UI filters lists with it. */
   readonly takesVhostHeader?: boolean;
   /** One sentence for the OpenAPI document. */

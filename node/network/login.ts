@@ -3,7 +3,14 @@
  * has them checked by the backends, reports the result to the event exchange, and creates the identity for a session.
  */
 import type { CertificateNames } from '../../proto/x509/certificate-names.ts';
-import { type AuthResult, type LoginTarget, type SecondOpinion, whenDecided } from '../access/access.ts';
+import {
+  type AuthResult,
+  type LoginTarget,
+  type SecondOpinion,
+  UNANSWERED_TEXT,
+  whenDecided,
+} from '../access/access.ts';
+import { Refusal } from '../broker/base/refusal.ts';
 import type { Identity } from '../broker/front-end/session.ts';
 import { refusedLoginText } from '../logging/refused-login.ts';
 import { connectionName, type Transport } from './client-socket.ts';
@@ -45,7 +52,10 @@ export function certificateCredentials({ settings }: FrontEndContext, transport:
   return { mechanism: 'EXTERNAL', user: '', problem };
 }
 
-/** Checks the credentials and reports the result. @throws LoginRefused */
+/**
+ * Checks the credentials and reports the result.
+ * @throws LoginRefused; Refusal `unavailable` if a server does not answer, so that the client tries again
+ */
 export async function logIn(
   node: FrontEndContext,
   transport: Transport,
@@ -56,8 +66,10 @@ export async function logIn(
   const result: AuthResult = await check(node, credentials, transport.accessHost, target, otherwise);
   reportLogin(node, transport, credentials, result);
   if (result.type === 'accepted') return result;
-  const isTemporary = result.isUnanswered === true || result.retryAfterMs !== undefined;
-  throw new LoginRefused(credentials.user, result.reason, isTemporary);
+  const refusal = new LoginRefused(credentials.user, result.reason, result.retryAfterMs !== undefined);
+  if (result.isUnanswered !== true) throw refusal;
+  node.log.warning(`${connectionName(transport)}: ${refusal.message}`);
+  throw new Refusal('unavailable', UNANSWERED_TEXT);
 }
 
 export function reportLogin(

@@ -1,13 +1,17 @@
 /** The LDAP backend against OpenLDAP. The groups `shop` and `admins` contain each other; anna is in `shop`. */
 import assert from 'node:assert/strict';
 import { once, setMaxListeners } from 'node:events';
+import { copyFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { after, test } from 'node:test';
 import amqp from 'amqplib';
+import { Attribute, Change, Client } from 'ldapts';
 import { whenDecided } from '../../node/access/access.ts';
+import { expectClientsToSurvive } from '../access/support/outage.ts';
 import { classicSettings, openTestAccess } from '../access/support/test-access.ts';
 import { TestView } from '../access/support/test-view.ts';
 import { startApiNode } from '../plugins/management/support/api.ts';
+import { TestAuthority } from '../support/certificates.ts';
 import { soonerThan } from '../support/wait-for.ts';
 import { Slapd } from './slapd.ts';
 
@@ -42,17 +46,21 @@ after(() => {
 const account = (key: string): Settings => ({ [`${key}.user_dn`]: 'cn=bert,o=test', [`${key}.password`]: 'secret' });
 const caFile = { 'ssl_options.cacertfile': slapd.authority.certFile };
 
-/** Returns a function that logs in and gives `accepted TAGS`, or the reason for the refusal. */
-async function open(own: Settings = {}) {
+function settingsOf(port: number, own: Settings): Settings {
   const all = {
     'servers.1': '127.0.0.1',
-    port: String(slapd.port),
+    port: String(port),
     user_dn_pattern: `cn=\${username},o=test`,
     timeout: '60000',
     ...own,
   };
   const settings = Object.fromEntries(Object.entries(all).map(([key, text]) => [`auth_ldap.${key}`, text]));
-  const { access } = await openTestAccess(new TestView(), { 'auth_backends.1': 'ldap', ...settings }, stopping.signal);
+  return { 'auth_backends.1': 'ldap', ...settings };
+}
+
+/** Returns a function that logs in and gives `accepted TAGS`, or the reason for the refusal. */
+async function open(own: Settings = {}) {
+  const { access } = await openTestAccess(new TestView(), settingsOf(slapd.port, own), stopping.signal);
   return async (user: string, password: string | null = 'secret'): Promise<string> => {
     const result = await (password === null
       ? access.authenticateProven(user, '::1')
@@ -225,6 +233,58 @@ test('logins work again after a restart of the server', async () => {
   await slapd.stop();
   await slapd.start();
   for (const login of logins) assert.equal(await login('anna'), 'accepted');
+});
+
+test('a renewed authority is used without a restart', async () => {
+  const { certFile } = TestAuthority.create();
+  const login = await open({ use_starttls: 'true', 'ssl_options.cacertfile': certFile });
+  assert.match(await login('anna'), /certificate/);
+  copyFileSync(slapd.authority.certFile, certFile);
+  assert.equal(await login('anna'), 'accepted');
+});
+
+for (const trouble of ['is down', 'hangs']) {
+  test(`running clients continue while the server ${trouble}, and end when it refuses their password`, async (t) => {
+    const own = new Slapd([person('cn=anna', 'Adler'), group('shop', 'anna')]);
+    await own.start();
+    t.after(() => own.stop());
+    const isMember = '{in_group, "cn=shop,o=test"}';
+    await expectClientsToSurvive(t, {
+      settings: settingsOf(own.port, {
+        timeout: '1500',
+        'queries.resource_access': isMember,
+        'queries.topic_access': isMember,
+        'queries.tags': `[{management, ${isMember}}]`,
+      }),
+      server: `127.0.0.1:${own.port}`,
+      begin: () => (trouble === 'hangs' ? own.setFrozen(true) : own.stop()),
+      end: () => (trouble === 'hangs' ? own.setFrozen(false) : own.start()),
+      async revoke() {
+        const client = new Client({ url: `ldap://127.0.0.1:${own.port}` });
+        const modification = new Attribute({ type: 'userPassword', values: ['other'] });
+        await client.bind('cn=anna,o=test', 'secret');
+        await client.modify('cn=anna,o=test', new Change({ operation: 'replace', modification }));
+        await client.unbind();
+      },
+    });
+  });
+}
+
+test('a login and each query bind once, also for a user in 100 groups', async (t) => {
+  const teams = Array.from({ length: 100 }, (_, i) => group(`team${i}`, 'anna'));
+  const own = new Slapd([person('cn=anna', 'Adler'), ...teams, group('all', 'team99')]);
+  await own.start();
+  t.after(() => own.stop());
+  const { mock } = t.mock.method(Client.prototype, 'bind');
+  const isMember = '{in_group_nested, "cn=all,o=test"}';
+  const queries = { 'queries.tags': `[{a, ${isMember}}]`, 'queries.resource_access': isMember };
+  const settings = settingsOf(own.port, { group_lookup_base: 'o=test', ...queries });
+  const { access } = await openTestAccess(new TestView(), settings, stopping.signal);
+  const login = await access.authenticate('anna', 'secret', '::1');
+  assert.ok(login.type === 'accepted');
+  assert.deepEqual([login.tags, mock.callCount()], [['a'], 1]);
+  const isAllowed = () => login.rights.mayEnterVhost('/') && login.rights.isAllowed('/', 'write', 'exchange', 'x');
+  assert.deepEqual([await whenDecided(isAllowed), mock.callCount()], [true, 2]);
 });
 
 test('the queries of advanced.config decide what clients of a node may do', async (t) => {

@@ -35,6 +35,7 @@ export class Slapd {
       // The group `hidden` is unreadable, and so is the member list of `veiled`.
       'access to dn.exact=cn=hidden,o=test by * none',
       'access to dn.exact=cn=veiled,o=test attrs=member by * none',
+      'access to attrs=userPassword by self write by anonymous auth',
       'access to * by users read by anonymous auth',
     ];
     writeFileSync(this.configFile, `${lines.join('\n')}\n`);
@@ -53,6 +54,11 @@ export class Slapd {
       if (child.exitCode !== null) throw new Error(`slapd ended with ${child.exitCode}`);
       await setTimeout(20);
     }
+  }
+
+  /** A frozen server accepts connections, but does not answer. */
+  setFrozen(isFrozen: boolean): void {
+    this.child?.kill(isFrozen ? 'SIGSTOP' : 'SIGCONT');
   }
 
   async stop(): Promise<void> {

@@ -9,6 +9,7 @@ import type { ResolvedConfig } from '../../config/config.ts';
 import type { AuthResult, LoginTarget } from '../access.ts';
 import type { AnswerCache } from '../answer-cache.ts';
 import type { InternalPermissions } from '../internal-permissions.ts';
+import type { LoginServers } from '../login-servers.ts';
 
 export interface Login extends LoginTarget {
   readonly user: string;
@@ -17,7 +18,7 @@ export interface Login extends LoginTarget {
   readonly peerAddress: string;
 }
 
-/** Neither method throws. If a server does not answer, the result is a refusal with a reason for the log. */
+/** Neither method throws. If a server does not answer, the result is a refusal with `isUnanswered`. */
 export interface Backend {
   authenticate(login: Login): Promise<AuthResult>;
   /**
@@ -34,6 +35,7 @@ export interface BackendContext<Config = ResolvedConfig> {
   readonly view: MetadataView;
   readonly permissions: InternalPermissions;
   readonly answers: AnswerCache;
+  readonly servers: LoginServers;
   readonly clock: Clock;
   /** Aborted when the node stops. */
   readonly stopped: AbortSignal;

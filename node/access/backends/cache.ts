@@ -59,7 +59,7 @@ export class CacheBackend implements Backend {
     const isKept =
       result.type === 'accepted'
         ? result.rights.expiresAtMs === Number.POSITIVE_INFINITY
-        : config.values.authCacheRefusals;
+        : config.values.authCacheRefusals && result.isUnanswered !== true;
     if (!isKept || clears !== this.context.answers.clears) return result;
     this.remembered.set(key, { result, untilMs: clock.monotonicMs() + config.values.authCacheTtlMs });
     dropOldest(this.remembered, LOGINS_MAX);

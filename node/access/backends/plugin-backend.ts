@@ -1,5 +1,6 @@
 /**
- * Passes logins and permissions to the backend of a third party. Whatever goes wrong there is a refusal.
+ * Passes logins and permissions to the backend of a third party. Whatever goes wrong there is a refusal, except that a
+ * function that does not return counts as a silent server.
  *
  * The plugin can start and stop at any time, so its backend is looked up for each question.
  */
@@ -10,21 +11,27 @@ import { within } from '../../base/within.ts';
 import type { Account, AuthBackend, User } from '../../plugin-api/auth-backend.ts';
 import type { AuthResult, RefusedLogin } from '../access.ts';
 import { AskedRights, type PermissionServer } from '../asked-rights.ts';
+import type { LoginServer } from '../login-servers.ts';
 import type { Backend, BackendContext, Login } from './backend.ts';
 
 const ANSWER_MS_MAX = 10_000;
 const ACCOUNT_EXPECTED = 'expected null, or an object with an optional name and an optional array of tags';
 
+class TimedOut extends Error {}
+class NotRunning extends Error {}
+
 export class PluginBackend implements Backend {
   private readonly context: BackendContext;
   private readonly name: string;
   private readonly current: () => AuthBackend | null;
+  private readonly server: LoginServer;
 
   /** @param current returns null while no running plugin has the backend */
   constructor(context: BackendContext, name: string, current: () => AuthBackend | null) {
     this.context = context;
     this.name = name;
     this.current = current;
+    this.server = context.servers.named(name);
   }
 
   authenticate(login: Login): Promise<AuthResult> {
@@ -51,7 +58,7 @@ export class PluginBackend implements Backend {
       const permissions = this.permissionsOf(Object.freeze({ name, tags, peerAddress, clientId }));
       return { type: 'accepted', user: name, tags, rights: new AskedRights(this.context.answers, who, permissions) };
     } catch (fault) {
-      return { ...refused(this.faultText(fault)), isUnanswered: true };
+      return { ...refused(this.faultText(fault)), isUnanswered: !(fault instanceof NotRunning) };
     }
   }
 
@@ -60,11 +67,13 @@ export class PluginBackend implements Backend {
       this.ask(question).then(
         (answer) => answer === true,
         (fault: unknown) => {
+          if (fault instanceof TimedOut) return null;
           this.context.onNote(`a permission of user '${user.name}' is refused: ${this.faultText(fault)}`);
-          return null;
+          return false;
         },
       );
     return {
+      state: this.server,
       mayEnterVhost: (vhost) => decide((backend) => backend.mayEnterVhost?.(user, vhost)),
       isAllowed: (vhost, permission, resource, name) =>
         decide((backend) => backend.mayUseResource?.(user, { vhost, resource, name, permission })),
@@ -77,13 +86,19 @@ export class PluginBackend implements Backend {
     };
   }
 
-  /** @throws the error of the plugin, or an Error if it has not answered */
+  /** @throws the error of the plugin, TimedOut or NotRunning */
   private async ask(question: (backend: AuthBackend) => unknown): Promise<unknown> {
     const backend = this.current();
-    if (backend === null) throw new Error('its plugin does not run');
+    if (backend === null) throw new NotRunning('its plugin does not run');
+    const askedAtMs = this.context.clock.monotonicMs();
     const reply = await within(ANSWER_MS_MAX, Promise.all([question(backend)]));
-    if (reply === null) throw new Error(`no answer within ${ANSWER_MS_MAX / 1000} s`);
-    if (this.current() !== backend) throw new Error('its plugin has stopped');
+    if (reply === null) {
+      const fault = new TimedOut(`no answer within ${ANSWER_MS_MAX / 1000} s`);
+      this.server.onFault(fault.message, askedAtMs);
+      throw fault;
+    }
+    this.server.onAnswer();
+    if (this.current() !== backend) throw new NotRunning('its plugin has stopped');
     return reply[0];
   }
 

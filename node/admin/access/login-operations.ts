@@ -7,6 +7,7 @@
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import type { RefusedLogin } from '../../access/access.ts';
 import type { AttemptReport } from '../../access/login-attempts.ts';
+import type { LoginServer } from '../../access/login-servers.ts';
 import type { OpenAccess } from '../../access/open-access.ts';
 import { isLoginOf, isStoredNameOf, sessionIdsOf } from '../../access/user-names.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
@@ -46,6 +47,11 @@ export class LoginOperations {
     if (result.type === 'refused') return result;
     if (result.tags.includes('administrator')) return null;
     return { type: 'refused', reason: `user '${result.user}' is no administrator` };
+  }
+
+  /** Returns the servers that the backends of this node use. */
+  servers(): readonly Pick<LoginServer, 'name' | 'isUp'>[] {
+    return this.parts.access.servers.list();
   }
 
   /** Returns the counters of this node. */

@@ -51,6 +51,7 @@ async function run(operation: Operation, input: OperationInput, call: OperationC
     return JSON.stringify(await operation.run(input, call)) ?? 'null';
   } catch (error) {
     if (error instanceof AdminRefusal || (error instanceof Refusal && error.kind === 'access-refused')) throw error;
+    if (error instanceof Refusal && error.kind === 'unavailable') throw new AdminRefusal('unavailable', error.message);
     // A fault. It is wrapped, so that no transport takes a field such as `statusCode` for its own.
     throw new Error(`the operation ${operation.name} failed: ${errorText(error)}`, { cause: error });
   }

@@ -14,6 +14,7 @@ import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import { status } from '@grpc/grpc-js';
 import type { GuardedListener } from '../../../cluster/transport/peer/guarded-listener.ts';
 import { addressOf, cut, isCompressed, type StreamGate } from '../../../cluster/transport/peer/stream-gate.ts';
+import { UNANSWERED_TEXT } from '../../access/access.ts';
 import { type Credentials, parseAuthorization } from '../../access/authorization.ts';
 import { refusedLoginText } from '../../logging/refused-login.ts';
 import type { Log } from '../../plugin-api/log.ts';
@@ -117,6 +118,7 @@ export class AdminGate {
     if (refusal === null) return;
     if (refusal.retryAfterMs !== undefined) throw new NotAdmitted(refusal.reason, status.RESOURCE_EXHAUSTED);
     log.warn(`${peer}: admin ${refusedLoginText(login.name, refusal.reason)}`);
+    if (refusal.isUnanswered === true) throw new NotAdmitted(UNANSWERED_TEXT, status.UNAVAILABLE);
     throw new NotAdmitted('name or password are wrong, or this user is no administrator');
   }
 

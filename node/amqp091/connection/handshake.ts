@@ -38,8 +38,11 @@ export class Handshake {
   clientProperties: FieldTable = EMPTY_TABLE;
   capabilities: ClientCapabilities = capabilitiesOf(EMPTY_TABLE);
   private readonly connection: Connection;
-  /** Exists from the state `tuning` on. */
-  private login: AcceptedLogin | null = null;
+  /**
+   * Exists from the state `tuning` on. A login that could not be checked is refused only after connection.open: client
+   * libraries take any earlier close for a wrong password, and some then give up.
+   */
+  private login: AcceptedLogin | Refusal | null = null;
   /** Exists from the login until connection.open, if vhosts migrate. It has the password. */
   private forRelay: ({ readonly relay: Relay } & Pick<AmqpGreeting, 'startOk' | 'credentials' | 'early'>) | null = null;
 
@@ -106,7 +109,7 @@ export class Handshake {
     try {
       if (relay !== null)
         this.forRelay = { relay, startOk, credentials, early: await relay.logIn(context, socket, credentials) };
-      this.login = this.forRelay?.early.login ?? (await logIn(context, socket, credentials));
+      this.login = this.forRelay?.early.login ?? (await this.logIn(credentials));
     } catch (error) {
       this.refuse(error);
       return;
@@ -115,6 +118,14 @@ export class Handshake {
     const { channelMax, frameMax, heartbeatSeconds: heartbeat } = context.settings;
     const limits = this.forRelay?.early.limits ?? { channelMax, frameMax, heartbeat };
     this.connection.sendMethod({ name: 'connection.tune', ...limits });
+  }
+
+  private logIn(credentials: Credentials): Promise<AcceptedLogin | Refusal> {
+    const { connection } = this;
+    const target = { hasLeft: () => connection.isEnded };
+    return logIn(connection.context, connection.socket, credentials, target).catch((error: unknown) =>
+      error instanceof Refusal ? error : Promise.reject(error),
+    );
   }
 
   /** The client may only lower the offered limits. 0 means no limit (behaviours 15 to 17). */
@@ -155,6 +166,7 @@ export class Handshake {
   private enter(vhost: string): void {
     if (this.connection.state !== 'handshake') return;
     try {
+      if (this.login instanceof Refusal) throw this.login;
       this.connection.onOpen(this.login!, vhost);
     } catch (error) {
       this.state = 'entering';

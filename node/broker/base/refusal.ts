@@ -4,6 +4,8 @@
  * Each protocol translates the kind: `access-refused` is 403 in AMQP 0-9-1, for example. The message is RabbitMQ's text
  * without its prefix ("PRECONDITION_FAILED - ").
  */
+import { UNANSWERED_TEXT } from '../../access/access.ts';
+
 const REFUSAL_KINDS = [
   'not-found',
   'access-refused',
@@ -30,9 +32,6 @@ export class Refusal extends Error {
   }
 }
 
-/** A permission that is denied only because a login backend did not answer. */
-export class UnansweredRefusal extends Refusal {}
-
 /** Refuses to delete a queue with `if-unused` or `if-empty`. */
 export class UnmetCondition extends Refusal {
   readonly state: 'in use' | 'not empty';
@@ -45,7 +44,8 @@ export class UnmetCondition extends Refusal {
 
 /** Call it directly after the check of `rights` that has denied the permission. */
 export function accessRefused(rights: { readonly isUnanswered?: boolean }, reason: string): Refusal {
-  return new (rights.isUnanswered === true ? UnansweredRefusal : Refusal)('access-refused', reason);
+  if (rights.isUnanswered === true) return new Refusal('unavailable', UNANSWERED_TEXT);
+  return new Refusal('access-refused', reason);
 }
 
 export function preconditionFailed(reason: string): Refusal {

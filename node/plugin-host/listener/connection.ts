@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import { errorText } from '../../../proto/base/error-text.ts';
 import { type LoginTarget, whenDecided } from '../../access/access.ts';
 import type { TimerHandle } from '../../base/timers.ts';
-import { Refusal, UnansweredRefusal } from '../../broker/base/refusal.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
 import type { Accepted } from '../../network/accept/acceptor.ts';
 import type { PendingHandshake } from '../../network/accept/handshakes.ts';
 import { connectionName, SocketTransport } from '../../network/client-socket.ts';
@@ -121,7 +121,6 @@ export class PluginConnection implements PendingHandshake {
 
   /** Passes an error on to the plugin. */
   readonly rethrow = (error: unknown): never => {
-    if (error instanceof UnansweredRefusal) this.rethrow(new Refusal('unavailable', UNCHECKED_TEXT));
     throw error instanceof Refusal ? new RefusedCall(this.plugin, error) : error;
   };
 
@@ -184,9 +183,10 @@ export class PluginConnection implements PendingHandshake {
       typeof password === 'string'
         ? { mechanism: 'PLAIN', user, password }
         : (certificateCredentials(node, transport) ?? { mechanism: 'PLAIN', user, problem: 'no password was given' });
+    const hasLeft = (): boolean => this.signal.aborted;
     this.isLoggingIn = true;
     try {
-      const login = await logIn(node, transport, credentials, target).catch(this.refuseLogin);
+      const login = await logIn(node, transport, credentials, { ...target, hasLeft }).catch(this.refuseLogin);
       return { channel: (vhost) => this.open(login, credentials.mechanism, vhost).catch(this.refuseLogin) };
     } finally {
       this.isLoggingIn = false;

@@ -9,23 +9,33 @@ import { errorText } from '../../../proto/base/error-text.ts';
 import type { AuthResult } from '../../access/access.ts';
 import { AskedRights, type PermissionServer } from '../../access/asked-rights.ts';
 import type { Backend, BackendContext, Login } from '../../access/backends/backend.ts';
-import { HttpClient } from '../../network/http-client.ts';
+import type { LoginServer } from '../../access/login-servers.ts';
+import { NotSent, RequestSlots } from '../../access/request-slots.ts';
+import { BadRedirect, CONNECTIONS_MAX, HttpClient } from '../../network/http-client.ts';
 import { type HttpAuthSettings, httpAuthSettings } from './settings.ts';
 
 /** A parameter without a value is not sent. */
 type Parameters = Readonly<Record<string, string | null | undefined>>;
 
 const ANSWER_BYTES_MAX = 64 * 1024;
+/** Besides 5xx, the statuses with which a server or its proxy says that it cannot answer at present. */
+const BUSY_STATUSES = [408, 429];
 
 export class HttpBackend implements Backend {
   private readonly context: BackendContext<HttpAuthSettings>;
   private readonly client: HttpClient;
+  private readonly slots: RequestSlots;
+  private readonly server: LoginServer;
 
   /** @throws Error for a TLS option that can't be obeyed */
   constructor(node: BackendContext) {
     const context = { ...node, config: node.config.read(httpAuthSettings) };
     const { authHttpTls, authHttpConnectionTimeoutMs, authHttpRequestTimeoutMs } = context.config;
+    const { authHttpUserPath, authHttpVhostPath, authHttpResourcePath, authHttpTopicPath } = context.config;
+    const paths = [authHttpUserPath, authHttpVhostPath, authHttpResourcePath, authHttpTopicPath];
     this.context = context;
+    this.server = node.servers.named([...new Set(paths.map((path) => new URL(path).origin))].join(', '));
+    this.slots = new RequestSlots({ count: CONNECTIONS_MAX, waitMsMax: authHttpRequestTimeoutMs });
     this.client = new HttpClient(authHttpTls, {
       connectionTimeoutMs: authHttpConnectionTimeoutMs,
       requestTimeoutMs: authHttpRequestTimeoutMs,
@@ -45,10 +55,9 @@ export class HttpBackend implements Backend {
   private async logIn(login: Login, knownTags: readonly string[] | null): Promise<AuthResult> {
     const { user, password, peerAddress, vhost, clientId } = login;
     const parameters = { username: user, password, vhost, client_id: clientId };
-    const answer = await this.ask(this.context.config.authHttpUserPath, parameters);
-    if (answer === null) {
-      return { type: 'refused', reason: `user '${user}': the HTTP server gave no valid answer`, isUnanswered: true };
-    }
+    const answer = await this.ask(this.context.config.authHttpUserPath, parameters, login);
+    if (answer instanceof Error)
+      return { type: 'refused', reason: `user '${user}': ${answer.message}`, isUnanswered: true };
     if (!isAllow(answer)) return { type: 'refused', reason: `user '${user}': denied by the HTTP server` };
     const tags = knownTags ?? answer.split(/\s+/).slice(1);
     const who = ['http', user, tags.join(' '), peerAddress, clientId ?? ''];
@@ -65,10 +74,11 @@ export class HttpBackend implements Backend {
     const { authHttpVhostPath, authHttpResourcePath, authHttpTopicPath } = this.context.config;
     const tags = tagList.join(' ');
     const ask = async (path: string, question: Parameters) => {
-      const answer = await this.ask(path, { username, ...question });
-      return answer === null ? null : isAllow(answer);
+      const answer = await this.ask(path, { username, ...question }, null);
+      return answer instanceof Error ? null : isAllow(answer);
     };
     return {
+      state: this.server,
       mayEnterVhost: (vhost) => ask(authHttpVhostPath, { vhost, ip, tags, client_id: loginClientId }),
       isAllowed: (vhost, permission, resource, name) =>
         ask(authHttpResourcePath, { vhost, resource, name, permission, tags, client_id: loginClientId }),
@@ -87,30 +97,54 @@ export class HttpBackend implements Backend {
     };
   }
 
-  /** Returns the answer, `allow...` or `deny`. If there is no valid answer, it logs the reason and returns null. */
-  private async ask(path: string, parameters: Parameters): Promise<string | null> {
+  /**
+   * Returns the answer, `allow...` or `deny`, or the reason why there is none.
+   * @param login null for a question about a permission
+   */
+  private async ask(path: string, parameters: Parameters, login: Login | null): Promise<string | Error> {
+    const notSent = await this.slots.take(login).catch((refusal: NotSent) => refusal);
+    if (notSent instanceof NotSent) return notSent;
+    const askedAtMs = this.context.clock.monotonicMs();
+    try {
+      const answer = await this.send(path, parameters).catch((error: unknown) => {
+        if (!(error instanceof BadRedirect)) throw error;
+        return this.denyBecause(error.message);
+      });
+      this.server.onAnswer();
+      return answer;
+    } catch (error) {
+      // A fault of the server or the network.
+      this.server.onFault(errorText(error), askedAtMs);
+      return new Error(errorText(error));
+    } finally {
+      this.slots.release();
+    }
+  }
+
+  /** @throws Error if the server has not decided */
+  private async send(path: string, parameters: Parameters): Promise<string> {
     const given = Object.entries(parameters).filter((entry): entry is [string, string] => typeof entry[1] === 'string');
     const query = new URLSearchParams(given).toString();
     const isPost = this.context.config.authHttpMethod === 'post';
     const url = new URL(path);
     if (!isPost) url.search = url.search === '' ? query : `${url.search}&${query}`;
     const where = `${url.origin}${url.pathname}`;
-    try {
-      const { status, text } = await this.client.send({
-        method: isPost ? 'POST' : 'GET',
-        url,
-        body: isPost ? query : null,
-      });
-      const answer = text.trim();
-      if ((status === 200 || status === 201) && /^(allow\b|deny)/i.test(answer)) return answer;
-      // The text is not logged: an error page may repeat the password.
-      const found = status === 200 || status === 201 ? 'another text' : `status ${status}`;
-      this.context.onNote(`authentication: ${where} answered ${found}, expected 'allow' or 'deny' with status 200`);
-    } catch (error) {
-      // A fault of the server or the network: the request is refused.
-      this.context.onNote(`authentication: ${errorText(error)}`);
-    }
-    return null;
+    const { status, text } = await this.client.send({
+      method: isPost ? 'POST' : 'GET',
+      url,
+      body: isPost ? query : null,
+    });
+    if (status >= 500 || BUSY_STATUSES.includes(status)) throw new Error(`${where}: status ${status}`);
+    const answer = text.trim();
+    if ((status === 200 || status === 201) && /^(allow\b|deny)/i.test(answer)) return answer;
+    // Some servers refuse with a status such as 403. The text is not logged: an error page may repeat the password.
+    const found = status === 200 || status === 201 ? 'another text' : `status ${status}`;
+    return this.denyBecause(`${where} answered ${found}, expected 'allow' or 'deny' with status 200`);
+  }
+
+  private denyBecause(invalidAnswer: string): string {
+    this.context.onNote(`authentication: ${invalidAnswer}`);
+    return 'deny';
   }
 }
 

@@ -47,7 +47,7 @@ export const httpAuthSettings = {
     type: integer(1, 600_000),
     default: 15_000,
     unit: 'milliseconds',
-    doc: 'Time limit for an answer of the HTTP backend. After that, the request counts as refused.',
+    doc: 'Time limit for an answer of the HTTP backend. After that, the server counts as silent.',
   }),
   authHttpConnectionTimeoutMs: scalar({
     key: 'auth_http.connection_timeout',

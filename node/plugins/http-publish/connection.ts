@@ -98,7 +98,8 @@ export class HttpConnection implements PendingHandshake, UnfinishedOwner {
   async logIn(call: Call, vhost: string): Promise<HttpClient> {
     try {
       const { authorization } = call.request.headers;
-      const login = await logIn(this.context, this.transport, authorization, refusedConnection, { vhost });
+      const target = { vhost, hasLeft: () => this.current !== call };
+      const login = await logIn(this.context, this.transport, authorization, refusedConnection, target);
       return await whenDecided(() => this.openClient(call, login, vhost));
     } catch (error) {
       if (this.current === call) this.endClient();

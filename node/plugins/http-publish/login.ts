@@ -3,7 +3,7 @@
  * for requests with the same `Authorization` header. A change of an internal user invalidates the result immediately.
  */
 
-import type { LoginTarget } from '../../access/access.ts';
+import { type LoginTarget, UNANSWERED_TEXT } from '../../access/access.ts';
 import { parseAuthorization } from '../../access/authorization.ts';
 import { refusedLoginText } from '../../logging/refused-login.ts';
 import { connectionName, type Transport } from '../../network/client-socket.ts';
@@ -57,5 +57,6 @@ export async function logIn(
     throw new HttpRefusal(429, error, { 'retry-after': String(Math.ceil(result.retryAfterMs / 1000)) });
   }
   node.log.warning(`${connectionName(transport)}: ${refusedLoginText(user, error)}`);
+  if (result.isUnanswered === true) throw new HttpRefusal(503, UNANSWERED_TEXT);
   throw refusalOf(result.isExpired === true ? 'the token has expired' : REFUSED_LOGIN_TEXT);
 }

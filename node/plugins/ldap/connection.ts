@@ -18,6 +18,7 @@ import {
   SASL_MECHANISMS,
   type SearchOptions,
 } from 'ldapts';
+import { errorText } from '../../../proto/base/error-text.ts';
 import { type Directory, Unreadable } from './queries.ts';
 import type { LdapCredentials } from './settings.ts';
 
@@ -27,7 +28,7 @@ const NO_ATTRIBUTES = ['1.1'];
 const UNDECIDED_RESULTS = [51, 52];
 const REFERRAL_RESULT = 10;
 
-export interface ConnectionSettings {
+interface ConnectionSettings {
   readonly port: number;
   readonly encryption: 'none' | 'tls' | 'starttls';
   readonly tls: ConnectionOptions;
@@ -37,12 +38,17 @@ export interface ConnectionSettings {
 
 /** The server works, but does not accept the name or the password, or the account is locked. */
 export class BindRefused extends Error {
-  constructor(dn: string, resultCode: number | null = null) {
-    super(
-      `the LDAP server refused the name or password of '${dn}'${resultCode === null ? '' : ` (result ${resultCode})`}`,
-    );
+  readonly credentials: LdapCredentials;
+
+  constructor(credentials: LdapCredentials, resultCode: number | null = null) {
+    const result = resultCode === null ? '' : ` (result ${resultCode})`;
+    super(`the LDAP server refused the name or password of '${credentials.dn}'${result}`);
+    this.credentials = credentials;
   }
 }
+
+/** The server cannot be reached, does not answer, or says that it is unavailable. */
+export class ServerFault extends Error {}
 
 export class LdapConnection implements Directory {
   private readonly socket: Socket;
@@ -73,16 +79,17 @@ export class LdapConnection implements Directory {
   }
 
   /** @throws BindRefused, or an Error for a fault */
-  async bind({ dn, password }: LdapCredentials): Promise<void> {
+  async bind(credentials: LdapCredentials): Promise<void> {
+    const { dn, password } = credentials;
     // ldapts would take the name EXTERNAL as a request to log in with the certificate of this node.
-    if (SASL_MECHANISMS.some((mechanism) => mechanism === dn)) throw new BindRefused(dn);
+    if (SASL_MECHANISMS.some((mechanism) => mechanism === dn)) throw new BindRefused(credentials);
     const { startTls } = this;
     this.startTls = null;
     if (startTls !== null) await this.request(() => this.client.startTLS(startTls));
     try {
       await this.request(() => this.client.bind(dn, password.expose()));
     } catch (error) {
-      throw isDecision(error) ? new BindRefused(dn, error.code) : error;
+      throw isDecision(error) ? new BindRefused(credentials, error.code) : error;
     }
   }
 
@@ -111,7 +118,7 @@ export class LdapConnection implements Directory {
     try {
       return (await this.request(() => this.client.search(base, options))).searchEntries;
     } catch (error) {
-      if (!isDecision(error)) throw error;
+      if (!isDecision(error)) throw new ServerFault(errorText(error), { cause: error });
       if (isMissing(error)) throw new Unreadable(base, 'it does not exist, or the searching user may not see it', true);
       throw new Unreadable(
         base,

@@ -1,59 +1,75 @@
 /**
  * A limited number of connections to the LDAP servers. A bind changes the identity of a whole connection, so each
- * connection serves one caller at a time and is bound again for the next one.
+ * connection serves one login or query at a time, and is bound again for the next one. That bind also finds out if the
+ * account was locked meanwhile.
  */
 
 import { errorText } from '../../../proto/base/error-text.ts';
+import type { LoginTarget } from '../../access/access.ts';
 import type { BackendContext } from '../../access/backends/backend.ts';
-import { BindRefused, type ConnectionSettings, LdapConnection } from './connection.ts';
+import type { LoginServer } from '../../access/login-servers.ts';
+import { RequestSlots } from '../../access/request-slots.ts';
+import { secureOptions } from '../../network/tls/secure-options.ts';
+import { BindRefused, LdapConnection, ServerFault } from './connection.ts';
 import type { Directory } from './queries.ts';
 import type { LdapCredentials, LdapSettings } from './settings.ts';
 
-/** Maximum number of callers that wait for a connection. Further callers fail immediately. */
-export const WAITING_MAX = 5000;
+/** The connection of one login or query. It is taken when it is first needed, so a query without a search needs none. */
+export interface Lease {
+  /** Binds, unless the connection is already bound with these credentials. @throws BindRefused, ServerFault, NotSent */
+  bind(credentials: LdapCredentials): Promise<Directory>;
+}
 
 export class LdapPool {
+  readonly server: LoginServer;
   private readonly context: BackendContext<LdapSettings>;
-  private readonly settings: ConnectionSettings;
+  private readonly slots: RequestSlots;
   /** A server that fails moves to the end, so that later logins do not wait for it. */
   private hosts: readonly string[];
   private idle: LdapConnection[] = [];
-  private readonly waiting: (() => void)[] = [];
-  private busyCount = 0;
 
-  constructor(context: BackendContext<LdapSettings>, settings: ConnectionSettings) {
+  constructor(context: BackendContext<LdapSettings>) {
+    const { ldapServers, ldapPort, ldapPoolSize, ldapTimeoutMs } = context.config;
     this.context = context;
-    this.settings = settings;
-    this.hosts = context.config.ldapServers;
+    this.server = context.servers.named(ldapServers.map((host) => `${host}:${ldapPort}`).join(', '));
+    this.slots = new RequestSlots({ count: ldapPoolSize, waitMsMax: ldapTimeoutMs });
+    this.hosts = ldapServers;
     context.stopped.addEventListener('abort', () => this.closeIdle());
   }
 
-  /** Runs `work` on a connection that is bound with these credentials. @throws BindRefused, or an Error for a fault */
-  async use<T>(credentials: LdapCredentials, work: (directory: Directory) => Promise<T>): Promise<T> {
-    const { clock, config, stopped } = this.context;
-    if (this.waiting.length >= WAITING_MAX) throw new Error(`${WAITING_MAX} requests are already waiting`);
-    const deadlineMs = clock.monotonicMs() + this.settings.timeoutMs;
-    if (this.busyCount < config.ldapPoolSize) this.busyCount++;
-    else await new Promise<void>((resolve) => this.waiting.push(resolve));
-    try {
-      if (clock.monotonicMs() > deadlineMs) throw new Error(`no free connection within ${this.settings.timeoutMs} ms`);
-      const connection = (await this.bindIdle(credentials)) ?? (await this.bindNew(credentials));
-      return await work(connection).finally(() => this.idle.push(connection));
-    } finally {
-      if (stopped.aborted) this.closeIdle();
-      const next = this.waiting.shift();
-      if (next === undefined) this.busyCount--;
-      else next();
-    }
-  }
-
-  /** Returns a directory that takes a connection for each search. Queries without a search then need no server. */
-  as(credentials: LdapCredentials): Directory {
-    return {
-      find: (base, scope, having) => this.use(credentials, (directory) => directory.find(base, scope, having)),
-      valuesOf: (dn, attribute) => this.use(credentials, (directory) => directory.valuesOf(dn, attribute)),
-      lacks: (dn, attribute, value) => this.use(credentials, (directory) => directory.lacks(dn, attribute, value)),
+  /**
+   * Runs `work`, which must make one request at a time.
+   * @param login null for a question about a permission
+   */
+  async use<T>(login: LoginTarget | null, work: (lease: Lease) => Promise<T>): Promise<T> {
+    const { clock, stopped } = this.context;
+    /** Null until the lease has a slot. */
+    let takenAtMs = null as number | null;
+    let bound = null as { readonly connection: LdapConnection; readonly credentials: LdapCredentials } | null;
+    const bind: Lease['bind'] = async (credentials) => {
+      if (bound?.credentials === credentials) return bound.connection;
+      if (takenAtMs === null) await this.slots.take(login);
+      takenAtMs ??= clock.monotonicMs();
+      if (bound !== null) this.idle.push(bound.connection);
+      bound = null;
+      bound = { connection: (await this.bindIdle(credentials)) ?? (await this.bindNew(credentials)), credentials };
+      return bound.connection;
     };
+    let fault: ServerFault | null = null;
+    try {
+      return await work({ bind });
+    } catch (error) {
+      if (error instanceof ServerFault) fault = error;
+      throw error;
+    } finally {
+      if (bound !== null) this.idle.push(bound.connection);
+      if (stopped.aborted) this.closeIdle();
+      if (takenAtMs !== null) {
+        if (fault === null) this.server.onAnswer();
+        else this.server.onFault(fault.message, takenAtMs);
+        this.slots.release();
+      }
+    }
   }
 
   private async bindIdle(credentials: LdapCredentials): Promise<LdapConnection | null> {
@@ -66,19 +82,46 @@ export class LdapPool {
   }
 
   private async bindNew(credentials: LdapCredentials): Promise<LdapConnection> {
+    const { config } = this.context;
+    const settings = {
+      port: config.ldapPort,
+      encryption: config.ldapUseTls ? 'tls' : config.ldapUseStartTls ? 'starttls' : 'none',
+      // The files are read for each connection, so that renewed certificates need no restart.
+      tls: await secureOptions(config.ldapTls).catch((error) => Promise.reject(new ServerFault(errorText(error)))),
+      timeoutMs: config.ldapTimeoutMs,
+      idleTimeoutMs: config.ldapIdleTimeoutMs,
+    } as const;
     const faults: string[] = [];
     for (const host of this.hosts) {
-      const connection = new LdapConnection(host, this.settings);
+      const connection = connectTo(host, settings);
       const fault = await tryBind(connection, credentials);
       if (fault === null) return connection;
-      faults.push(`${host}:${this.settings.port}: ${fault}`);
+      faults.push(`${host}:${settings.port}: ${fault}`);
       this.hosts = [...this.hosts.filter((other) => other !== host), host];
     }
-    throw new Error(faults.join('; '));
+    throw new ServerFault(faults.join('; '));
   }
 
   private closeIdle(): void {
     for (const connection of this.idle.splice(0)) connection.close();
+  }
+}
+
+/** Returns a directory that searches with these credentials. */
+export function directoryOf(lease: Lease, credentials: LdapCredentials): Directory {
+  return {
+    find: async (base, scope, having) => (await lease.bind(credentials)).find(base, scope, having),
+    valuesOf: async (dn, attribute) => (await lease.bind(credentials)).valuesOf(dn, attribute),
+    lacks: async (dn, attribute, value) => (await lease.bind(credentials)).lacks(dn, attribute, value),
+  };
+}
+
+/** @throws ServerFault if the TLS files do not belong together, as while they are being replaced */
+function connectTo(...target: ConstructorParameters<typeof LdapConnection>): LdapConnection {
+  try {
+    return new LdapConnection(...target);
+  } catch (error) {
+    throw new ServerFault(`the TLS files can't be used: ${errorText(error)}`, { cause: error });
   }
 }
 

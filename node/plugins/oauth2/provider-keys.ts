@@ -85,16 +85,19 @@ export class ProviderKeys {
   }
 
   private async download(): Promise<void> {
+    const server = this.context.servers.named(this.url.origin);
+    const askedAtMs = this.context.clock.monotonicMs();
     try {
       const url = this.isDiscovery ? httpsUrl(await this.fetchField(this.url, 'jwks_uri'), 'jwks_uri') : this.url;
       const keys = await this.fetchField(url, 'keys');
       if (!Array.isArray(keys)) throw new Error("expected a list in the field 'keys'");
       this.keys = keys.flatMap(signingKeyOf);
       this.hasFailed = false;
+      server.onAnswer();
     } catch (error) {
       // A fault of the provider or the network.
       this.hasFailed = true;
-      this.context.onNote(`OAuth 2: the signing keys could not be downloaded: ${errorText(error)}`);
+      server.onFault(`the signing keys of OAuth 2 could not be downloaded: ${errorText(error)}`, askedAtMs);
     }
     this.triedAtMs = this.context.clock.monotonicMs();
     this.downloading = null;

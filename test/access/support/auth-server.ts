@@ -8,8 +8,9 @@ export const HANG_UP = 'hang up';
 export class AuthServer {
   /** `GET /user?username=...`, or the form after the path for POST. */
   readonly questions: string[] = [];
-  /** The answer to a question; null holds it back until `answerHeld`, and `301 URL` is a redirect. */
+  /** The answer to a question; null holds it back until `answerHeld`, `301 URL` is a redirect, and `503 ` a status. */
   answer: (question: string) => string | null = () => 'allow';
+  private port = 0;
   private held: ServerResponse[] = [];
   private readonly waiters: (() => void)[] = [];
   private readonly server = createServer((request, response) => {
@@ -21,10 +22,10 @@ export class AuthServer {
       const question = `${request.method} ${request.url}${form === '' ? '' : ` ${form}`}`;
       this.questions.push(question);
       const answer = this.answer(question);
-      const redirect = /^(30\d) (.*)/.exec(answer ?? '');
+      const special = /^(\d{3}) (.*)/.exec(answer ?? '');
       if (answer === null) this.held.push(response);
       else if (answer === HANG_UP) response.destroy();
-      else if (redirect !== null) response.writeHead(Number(redirect[1]), { location: redirect[2] }).end();
+      else if (special !== null) response.writeHead(Number(special[1]), { location: special[2] }).end();
       else response.end(answer);
       for (const wake of this.waiters.splice(0)) wake();
     });
@@ -32,12 +33,18 @@ export class AuthServer {
 
   static async start(): Promise<AuthServer> {
     const server = new AuthServer();
-    await new Promise<void>((resolve) => server.server.listen(0, '127.0.0.1', resolve));
+    await server.listen();
     return server;
   }
 
+  /** After `stop`, it uses the same port. */
+  async listen(): Promise<void> {
+    await new Promise<void>((resolve) => this.server.listen(this.port, '127.0.0.1', resolve));
+    this.port = (this.server.address() as AddressInfo).port;
+  }
+
   get url(): string {
-    return `http://127.0.0.1:${(this.server.address() as AddressInfo).port}`;
+    return `http://127.0.0.1:${this.port}`;
   }
 
   settings(method: 'get' | 'post' = 'get'): Record<string, string> {

@@ -4,6 +4,7 @@ import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { AnswerCache } from '../../../node/access/answer-cache.ts';
 import { BackendRegistry } from '../../../node/access/backends/registry.ts';
 import { InternalPermissions } from '../../../node/access/internal-permissions.ts';
+import { LoginServers } from '../../../node/access/login-servers.ts';
 import { NodeAccess } from '../../../node/access/node-access.ts';
 import { Layer } from '../../../node/config/setting.ts';
 import type { AuthBackend } from '../../../node/plugin-api/index.ts';
@@ -14,9 +15,8 @@ export interface TestAccess {
   readonly access: NodeAccess;
   readonly answers: AnswerCache;
   readonly clock: { nowMs: number };
+  /** The lines of the log, including the warnings of the node. */
   readonly notes: string[];
-  /** How often publishers had to check their routes again. */
-  readonly changes: { count: number };
 }
 
 /**
@@ -34,8 +34,7 @@ export async function openTestAccess(
   const clock = { monotonicMs: () => time.nowMs, wallMs: () => time.nowMs };
   const notes: string[] = [];
   const onNote = (note: string): void => void notes.push(note);
-  const changes = { count: 0 };
-  const onRightsChanged = (): void => void changes.count++;
+  const onRightsChanged = (): void => {};
   const config = resolveConfig(entries);
   const answers = new AnswerCache(clock, config.values.authCacheTtlMs, onRightsChanged);
   const permissions = new InternalPermissions(view, onNote);
@@ -46,13 +45,14 @@ export async function openTestAccess(
     view,
     permissions,
     answers,
+    servers: new LoginServers(clock, { raise: (_name, text) => onNote(text), clear: () => {} }),
     clock,
     stopped,
     onNote,
     onRightsChanged,
     backends,
   });
-  return { access, answers, clock: time, notes, changes };
+  return { access, answers, clock: time, notes };
 }
 
 /** Returns the settings that the text of an advanced.config stands for. */

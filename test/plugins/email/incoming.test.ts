@@ -4,6 +4,7 @@ import { createServer } from 'node:http';
 import { createServer as createTcpServer } from 'node:net';
 import { test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
+import { AnswerCache, type Question } from '../../../node/access/answer-cache.ts';
 import { serve } from '../../plugin-host/tasks/connector.ts';
 import { version1 } from '../../support/proxy-headers.ts';
 import { eventually } from '../../support/wait-for.ts';
@@ -95,6 +96,11 @@ test('logins, permissions and connection limits apply in the vhost of each recip
 });
 
 test('a login backend that does not answer causes temporary codes, and one that denies permanent codes', async (t) => {
+  // The test does not wait until the node gives up a question.
+  const { get } = AnswerCache.prototype;
+  t.mock.method(AnswerCache.prototype, 'get', function (this: AnswerCache, question: Question) {
+    return get.call(this, { ...question, patienceMs: 0 });
+  });
   let faulty = { path: '', status: 0 };
   const backend = createServer(({ url = '' }, response) =>
     url.startsWith(`/${faulty.path}?`) ? response.writeHead(faulty.status).end('deny') : response.end('allow'),

@@ -123,7 +123,7 @@ test('with POST, the parameters are a form; without a server, logins are refused
   gone.stop();
   const { access, notes } = await openTestAccess(new TestView(), settings);
   assert.equal((await access.authenticate('anna', 'secret', '::1')).type, 'refused');
-  assert.match(notes[0]!, /^authentication: http:\/\/127\.0\.0\.1:\d+\/user: connect ECONNREFUSED/);
+  assert.match(notes[0]!, /^the login server .*: http:\/\/127\.0\.0\.1:\d+\/user: connect ECONNREFUSED/);
   assert.doesNotMatch(notes.join(), /secret/);
 });
 
@@ -136,29 +136,6 @@ test('a login is refused if there is no connection within auth_http.connection_t
   });
   assert.equal((await soonerThan(15_000, access.authenticate('anna', 'secret', '::1'))).type, 'refused');
   assert.match(notes[0]!, /no connection within 50 ms/);
-});
-
-test('answers are used for a limited time, then publishers are checked again', async () => {
-  const { access, answers, clock, changes } = await openTestAccess(new TestView(), {
-    ...server.settings(),
-    'auth_cache.cache_ttl': '10000',
-  });
-  const login = await access.authenticate('anna', 'secret', '::1');
-  assert.ok(login.type === 'accepted');
-  const isAllowed = () => login.rights.isAllowed('/', 'read', 'queue', 'q');
-  assert.equal(await whenDecided(isAllowed), true);
-  server.answer = () => 'deny';
-  clock.nowMs += 4999;
-  answers.sweep();
-  assert.equal(isAllowed(), true);
-  clock.nowMs += 1;
-  answers.sweep();
-  assert.equal(changes.count, 1);
-  assert.equal(await whenDecided(isAllowed), false);
-  server.answer = () => 'allow';
-  answers.clear();
-  assert.equal(await whenDecided(isAllowed), true);
-  answers.stop();
 });
 
 test('a request is repeated if the server closes a reused connection, but not if it closes a new one', async () => {

@@ -4,7 +4,6 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { test } from 'node:test';
 import { parseErlangTerm } from '../../../node/config/classic/erlang-terms.ts';
-import { WAITING_MAX } from '../../../node/plugins/ldap/pool.ts';
 import { compileQuery, type Directory } from '../../../node/plugins/ldap/queries.ts';
 import { fillDn, userVariables } from '../../../node/plugins/ldap/templates.ts';
 import { openTestAccess } from '../../access/support/test-access.ts';
@@ -77,24 +76,20 @@ test('an invalid query prevents the start', async () => {
   }
 });
 
-test('with a silent server, logins time out, and only a limited number waits for a connection', async (t) => {
+test('with a silent server, logins time out, also while they wait for a connection', async (t) => {
   const server = createServer((socket) => socket.on('error', () => {}).resume());
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.after(() => server.close());
-  const { access, clock } = await openTestAccess(new TestView(), {
+  const { access } = await openTestAccess(new TestView(), {
     'auth_backends.1': 'ldap',
     'auth_ldap.servers.1': '127.0.0.1',
     'auth_ldap.port': String((server.address() as AddressInfo).port),
     'auth_ldap.timeout': '50',
     'auth_ldap.connection_pool_size': '1',
   });
-  const logins = Array.from({ length: WAITING_MAX + 2 }, () => access.authenticate('anna', 'secret', '::1'));
-  clock.nowMs += 51;
+  const logins = Array.from({ length: 3 }, () => access.authenticate('anna', 'secret', '::1'));
   const reasons = (await Promise.all(logins)).map(
     (result) => result.type === 'refused' && result.reason.split(': ').at(-1),
   );
-  assert.deepEqual(
-    [...new Set(reasons)],
-    ['no answer within 50 ms', 'no free connection within 50 ms', '5000 requests are already waiting'],
-  );
+  assert.deepEqual([...new Set(reasons)], ['no answer within 50 ms', 'no free connection within 50 ms']);
 });

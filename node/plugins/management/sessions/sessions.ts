@@ -7,7 +7,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { WebSession } from '../../../../cluster/metadata/definitions.ts';
 import type { Clock } from '../../../../proto/base/clock.ts';
-import { checkTag, type Login, loginRequired } from '../../../http/login.ts';
+import { checkTag, type Login, type LoginOptions, loginRequired } from '../../../http/login.ts';
 import { ApiError, type ApiRequest, type ApiUser } from '../../../http/route.ts';
 import type { Grant, OauthClient } from './oauth-client.ts';
 import type { SessionCookie } from './session-cookie.ts';
@@ -58,14 +58,14 @@ export class Sessions {
   }
 
   /** Returns null if the request has no session. @throws ApiError 401 if its credentials are refused, or 429 */
-  async userOf(request: Request): Promise<ApiUser | null> {
+  async userOf(request: Request, options?: LoginOptions): Promise<ApiUser | null> {
     await this.parts.catchUp();
     const found = await this.refreshed(request);
     if (found === null) return null;
     try {
-      return await this.parts.login.userWith(found.secrets, request.address);
+      return await this.parts.login.userWith(found.secrets, request.address, options);
     } catch (error) {
-      // The session stays: the cause may be the address of this request, or a backend that is down.
+      // The session stays: the cause may be the address of this request.
       throw error instanceof ApiError && error.status === 401 ? loginRequired() : error;
     }
   }

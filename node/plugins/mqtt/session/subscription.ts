@@ -17,7 +17,7 @@ import {
 import { type FieldTable, findField } from '../../../../proto/amqp091/field-table.ts';
 import { resourceText } from '../../../../proto/base/resource-text.ts';
 import { filterProblem, splitSharedFilter } from '../../../../proto/mqtt/topics.ts';
-import { Refusal } from '../../../broker/base/refusal.ts';
+import { accessRefused, Refusal } from '../../../broker/base/refusal.ts';
 import { checkPermission } from '../../../broker/publishing/permissions.ts';
 import type { MessageSource, SessionRequest, SubscriptionRequest } from '../interfaces/sessions.ts';
 import type { SessionsContext } from './context.ts';
@@ -94,7 +94,7 @@ export function checkSubscription({ broker, clientId }: SessionRequest, { bindin
   checkPermission(identity, 'read', 'exchange', source);
   if (identity.rights.isTopicAllowed(vhost, source, 'read', routingKey, clientId)) return;
   const topic = `topic '${routingKey}' in ${resourceText('exchange', source, vhost)}`;
-  throw new Refusal('access-refused', `read access to ${topic} refused for user '${identity.user}'`);
+  throw accessRefused(identity.rights, `read access to ${topic} refused for user '${identity.user}'`);
 }
 
 /**

@@ -1,6 +1,6 @@
-/** The counters of login attempts. Source of the names: RabbitMQ 3.13.7. */
+/** The counters of login attempts, and the state of the login servers. Source of the counters' names: RabbitMQ 3.13.7. */
 import type { AttemptCounts } from '../../../access/login-attempts.ts';
-import { counter } from '../../../base/metric.ts';
+import { counter, gauge } from '../../../base/metric.ts';
 import type { Labels, Metric } from '../../../plugin-api/metric.ts';
 import type { MetricSources } from '../sources.ts';
 
@@ -14,7 +14,13 @@ export function loginMetrics({ operations }: MetricSources): Metric[] {
   const { byProtocol } = operations.logins.attempts();
   const hasAmqp = byProtocol.some(({ protocol }) => protocol === NO_ATTEMPTS.protocol);
   const rows = hasAmqp ? byProtocol : [NO_ATTEMPTS, ...byProtocol];
-  return attemptMetrics('rabbitmq_auth_attempts', rows, ({ protocol }) => ({ protocol }));
+  const servers = operations.logins
+    .servers()
+    .flatMap(({ name, isUp }) => (isUp === null ? [] : [{ labels: { server: name }, value: Number(isUp) }]));
+  return [
+    ...attemptMetrics('rabbitmq_auth_attempts', rows, ({ protocol }) => ({ protocol })),
+    gauge('warren_login_server_up', 'Whether the login server has answered the latest request of this node', servers),
+  ];
 }
 
 /** Returns the login counters by source. They have no samples unless `track_auth_attempt_source` is set. */

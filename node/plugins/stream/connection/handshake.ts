@@ -140,8 +140,11 @@ export class Handshake {
     }
     const credentials = this.credentials(mechanism, response);
     try {
-      this.login = await logIn(connection.context.node, connection.socket, credentials);
+      this.login = await logIn(connection.context.node, connection.socket, credentials, {
+        hasLeft: () => connection.isEnded,
+      });
     } catch (error) {
+      if (error instanceof Refusal) return this.refuse(key, correlationId, Code.internalError, error.message);
       if (!(error instanceof LoginRefused)) throw error;
       const isMalformed = 'problem' in credentials && mechanism !== 'EXTERNAL';
       return this.refuse(key, correlationId, isMalformed ? Code.saslError : Code.authenticationFailure, error.message);
@@ -172,7 +175,8 @@ export class Handshake {
       });
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;
-      return this.refuse(Key.open, correlationId, Code.vhostAccessFailure, error.message);
+      const code = error.kind === 'unavailable' ? Code.internalError : Code.vhostAccessFailure;
+      return this.refuse(Key.open, correlationId, code, error.message);
     }
     if (connection.isEnded) return;
     node.log.info(

@@ -260,7 +260,7 @@ export class Publisher implements PublishSink, Flushable {
     const { generation } = context.parts.broker.topology;
     if (generation !== this.checkedGeneration) {
       this.lastRefusal = permissionRefusal(identity, 'write', 'queue', this.stream.definition.name);
-      this.checkedGeneration = generation;
+      if (this.lastRefusal?.kind !== 'unavailable') this.checkedGeneration = generation;
     }
     return this.lastRefusal;
   }

@@ -16,6 +16,7 @@ export const userRoutes: readonly Route[] = [
     method: 'GET',
     path: '/api/whoami',
     tag: 'management',
+    ignoresVhosts: true,
     summary: 'Returns the name and the tags of the user who is logged in.',
     handle: ({ user: { name, tags } }, { records, node }) => {
       const { rabbitmqUiDir, loginSessionMinutes } = node.config.read(managementSettings);

@@ -1,0 +1,79 @@
+/**
+ * Limits the concurrent requests to a login server, and chooses the next one when more are waiting than it can answer.
+ *
+ * - Questions about permissions come first, because their clients have already cost a login.
+ * - Of the logins, the newest comes first. In the order of arrival, each would get its turn just before its handshake
+ *   times out, and none would succeed.
+ * - The login of a client that has left is not sent.
+ */
+import type { LoginTarget } from './access.ts';
+
+/** Maximum number of waiting requests. Further ones fail immediately. */
+export const WAITING_MAX = 20_000;
+/** A waiting login lets at most this many questions pass, so that busy connections cannot keep all others out. */
+const QUESTIONS_IN_A_ROW_MAX = 8;
+
+/** A request was not sent. That says nothing about the server. */
+export class NotSent extends Error {}
+
+interface Waiter {
+  readonly login: LoginTarget | null;
+  /** @param refusal null if the waiter has got a slot */
+  end(refusal: NotSent | null): void;
+}
+
+export class RequestSlots {
+  private readonly waitMsMax: number;
+  private readonly questions: Waiter[] = [];
+  private readonly logins: Waiter[] = [];
+  private freeCount: number;
+  private questionsInARow = 0;
+
+  constructor({ count, waitMsMax }: { readonly count: number; readonly waitMsMax: number }) {
+    this.freeCount = count;
+    this.waitMsMax = waitMsMax;
+  }
+
+  /**
+   * Waits for a slot. The caller must `release` it.
+   * @param login null for a question about a permission
+   * @throws NotSent
+   */
+  async take(login: LoginTarget | null): Promise<void> {
+    if (this.freeCount > 0) {
+      this.freeCount--;
+      return;
+    }
+    if (this.questions.length + this.logins.length >= WAITING_MAX) {
+      throw new NotSent(`${WAITING_MAX} requests are already waiting`);
+    }
+    const waiters = login === null ? this.questions : this.logins;
+    return new Promise((resolve, reject) => {
+      const end: Waiter['end'] = (refusal) => {
+        clearTimeout(timer);
+        if (refusal === null) resolve();
+        else reject(refusal);
+      };
+      const waiter = { login, end };
+      const timer = setTimeout(() => {
+        waiters.splice(waiters.indexOf(waiter), 1);
+        end(new NotSent(`no free connection within ${this.waitMsMax} ms`));
+      }, this.waitMsMax).unref();
+      waiters.push(waiter);
+    });
+  }
+
+  release(): void {
+    let waiter = this.next();
+    for (; waiter?.login?.hasLeft?.() === true; waiter = this.next()) waiter.end(new NotSent('the client has left'));
+    if (waiter === undefined) this.freeCount++;
+    else waiter.end(null);
+  }
+
+  private next(): Waiter | undefined {
+    const isLoginDue = this.questions.length === 0 || this.questionsInARow >= QUESTIONS_IN_A_ROW_MAX;
+    const login = isLoginDue ? this.logins.pop() : undefined;
+    this.questionsInARow = login === undefined ? this.questionsInARow + 1 : 0;
+    return login ?? this.questions.shift();
+  }
+}

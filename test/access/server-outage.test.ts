@@ -1,0 +1,143 @@
+/** The HTTP backend with a server that is down, slow or restarted. test/clients-apt/ldap.test.ts does the same for LDAP. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { describe, type TestContext, test } from 'node:test';
+import { connect } from 'amqplib';
+import rhea from 'rhea';
+import { silentLog } from '../../node/logging/log.ts';
+import { CONNECTIONS_MAX } from '../../node/network/http-client.ts';
+import { Code } from '../../proto/stream/frames.ts';
+import { HttpPublisher, pathOf } from '../plugins/http-publish/support/client.ts';
+import { startApiNode } from '../plugins/management/support/api.ts';
+import { RawMqttClient } from '../plugins/mqtt/support/client.ts';
+import { RawStreamClient } from '../plugins/stream/raw-client.ts';
+import { sendPlain, start, tune } from '../support/raw-client/connect.ts';
+import { RawConnection } from '../support/raw-client/connection.ts';
+import { RawStompClient } from '../support/stomp/client.ts';
+import { waitFor } from '../support/wait-for.ts';
+import { AuthServer } from './support/auth-server.ts';
+import { ANNA, expectClientsToSurvive } from './support/outage.ts';
+import { openTestAccess } from './support/test-access.ts';
+import { TestView } from './support/test-view.ts';
+
+const ALLOW = 'allow management';
+
+async function startServer(t: TestContext) {
+  const server = await AuthServer.start();
+  t.after(() => server.stop());
+  const answerWith = (answer: string | null) => (): void => {
+    server.answer = () => answer;
+  };
+  answerWith(ALLOW)();
+  return { server, answerWith };
+}
+
+describe('running clients continue, and new ones are told to try again', { concurrency: true }, () => {
+  test('while the server is down', async (t) => {
+    const { server, answerWith } = await startServer(t);
+    const outage = { begin: () => server.stop(), end: () => server.listen(), revoke: answerWith('deny') };
+    await expectClientsToSurvive(t, { settings: server.settings(), server: server.url, ...outage });
+  });
+
+  for (const [name, answer] of [
+    ['fails', '503 '],
+    ['hangs', null],
+  ] as const) {
+    test(`while the server ${name}`, async (t) => {
+      const { server, answerWith } = await startServer(t);
+      const settings = { ...server.settings(), ...(answer === null && { 'auth_http.request_timeout': '1500' }) };
+      const outage = { begin: answerWith(answer), end: answerWith(ALLOW), revoke: answerWith('403 ') };
+      await expectClientsToSurvive(t, { settings, server: server.url, ...outage });
+    });
+  }
+});
+
+test('each protocol reports an unchecked login or vhost as temporary', async (t) => {
+  const { server } = await startServer(t);
+  const { node, api } = await startApiNode(t, {
+    httpPublish: true,
+    mqtt: true,
+    stomp: true,
+    stream: true,
+    config: server.settings(),
+  });
+  const address = { host: '127.0.0.1', port: node.ports.amqp! };
+  for (const path of ['/user', '/vhost']) {
+    server.answer = (question) => (question.includes(path) ? '500 ' : ALLOW);
+    await assert.rejects(async () => {
+      const connection = await RawConnection.dial(address);
+      t.after(() => connection.destroy());
+      await start(connection);
+      sendPlain(connection);
+      await tune(connection);
+      connection.sendMethod(0, 'connection.open', { virtualHost: '/' });
+      await connection.expect(0, 'connection.open-ok');
+    }, /320.*the login server does not answer/s);
+    await assert.rejects(RawMqttClient.connect(node.ports.mqtt!, { protocolVersion: 5 }), /"reasonCode":136/);
+    await assert.rejects(RawStompClient.connect(node.ports.stomp!), /resource_error/);
+    const published = await new HttpPublisher(node.ports.httpPublish!).post(pathOf('', 'q'), '');
+    assert.deepEqual([published.status, (await api.request('GET', '/api/vhosts')).status], [503, 503]);
+    assert.equal(await new RawStreamClient(node.ports.stream!).logIn({}), Code.internalError);
+  }
+});
+
+test('an AMQP 1.0 library repeats a login that could not be checked', async (t) => {
+  const { server } = await startServer(t);
+  const { node } = await startApiNode(t, { config: server.settings() });
+  server.answer = () => (server.questions.length === 1 ? '503 ' : ALLOW);
+  const connection = rhea.create_container().connect({ host: '127.0.0.1', port: node.ports.amqp!, ...ANNA });
+  await once(
+    connection.on('disconnected', () => {}),
+    'connection_open',
+  );
+  connection.close();
+  await once(connection, 'connection_close');
+});
+
+test('the backend cache does not remember that a login could not be checked', async (t) => {
+  const { server, answerWith } = await startServer(t);
+  const cached = {
+    'auth_backends.1': 'cache',
+    'auth_cache.cached_backend': 'http',
+    'auth_cache.cache_refusals': 'true',
+  };
+  const { access } = await openTestAccess(new TestView(), { ...server.settings(), ...cached });
+  for (const [answer, expected] of [
+    ['503 ', 'refused'],
+    [ALLOW, 'accepted'],
+  ] as const) {
+    answerWith(answer)();
+    assert.equal((await access.authenticate('anna', 'secret', '::1')).type, expected);
+  }
+});
+
+test('a slow server is not asked about a client that has left', async (t) => {
+  const { server, answerWith } = await startServer(t);
+  const lines: string[] = [];
+  const log = { ...silentLog, warn: (line: string) => void lines.push(line) };
+  const { node } = await startApiNode(t, { log, config: server.settings() });
+  const address = { hostname: '127.0.0.1', port: node.ports.amqp!, password: 'secret' };
+  answerWith(null)();
+  const waiting = Array.from({ length: CONNECTIONS_MAX }, (_, i) => connect({ ...address, username: `user${i}` }));
+  await waitFor(() => server.questions.length === CONNECTIONS_MAX);
+  const gone = await RawConnection.dial({ host: address.hostname, port: address.port });
+  await start(gone);
+  sendPlain(gone, { user: 'gone' });
+  gone.sendMethod(0, 'connection.open', { virtualHost: '/' }); // too early, so the node ends the handshake
+  await waitFor(() => lines.some((line) => line.includes('closed in the handshake')));
+  gone.destroy();
+  answerWith(ALLOW)();
+  server.answerHeld(ALLOW);
+  for (const model of await Promise.all(waiting)) await model.close();
+  assert.deepEqual(
+    server.questions.filter((question) => question.includes('gone')),
+    [],
+  );
+});
+
+test('/api/whoami asks nothing about vhosts', async (t) => {
+  const { server } = await startServer(t);
+  const { api } = await startApiNode(t, { config: server.settings() });
+  await api.as('anna', 'secret').ok('GET', '/api/whoami');
+  assert.deepEqual(server.questions, ['GET /user?username=anna&password=secret']);
+});
