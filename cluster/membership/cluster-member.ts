@@ -70,6 +70,8 @@ export interface ClusterMemberOptions {
   readonly network: PeerNetwork;
   /** See `DiscoveryEvents`. Absent for a network that does not dial. */
   readonly isAwaitingAnswers?: () => boolean;
+  /** See `DiscoveryEvents`. */
+  readonly refusingMember?: () => string | null;
   readonly turn: TurnQueue;
   readonly timers: Timers;
   readonly clock: Clock;
@@ -156,6 +158,7 @@ export class ClusterMember {
         founds: () => this.found(),
         onWaiting: (text) => events.onWaiting(text),
         isAwaitingAnswers: () => options.isAwaitingAnswers?.() ?? false,
+        refusingMember: () => options.refusingMember?.() ?? null,
         savePromise: (text, saved) => metadata.saveFoundingPromise(text, saved),
       },
     );

@@ -43,6 +43,8 @@ export interface DiscoveryEvents {
   onWaiting(text: string): void;
   /** Returns true while a peer is being dialed for the first time. It may be slow, and does not count as absent. */
   isAwaitingAnswers(): boolean;
+  /** Names a peer without a link that has answered as a member of a cluster, and the reason. Null if there is none. */
+  refusingMember(): string | null;
   /** Saves a promise ('' for none). Calls `done` when it is synced. */
   savePromise(text: string, done: () => void): void;
 }
@@ -196,7 +198,8 @@ export class Discovery implements PeerListener, FrameHandler {
   private decide(): void {
     if (!this.isSearching || this.isSaving) return;
     const { nodeId, name, kind } = this.node;
-    const { names, namesMin, informant, obstacle, promise, candidacy } = this;
+    const { names, namesMin, informant, promise, candidacy } = this;
+    const obstacle = this.obstacleOfMember() ?? this.obstacle;
     const answers = [...this.answers.values()];
     const waitedMs = this.events.isAwaitingAnswers() ? 0 : this.clock.monotonicMs() - this.startedAtMs;
     const view = {
@@ -237,6 +240,13 @@ export class Discovery implements PeerListener, FrameHandler {
       case 'wait':
         this.logWaiting(decision.text);
     }
+  }
+
+  /** A refusal may come without a proof of the cookie, so it causes no stored promise. A restart forgets it. */
+  private obstacleOfMember(): string | null {
+    const member = this.events.refusingMember();
+    if (member === null) return null;
+    return `this node founds no cluster, because a member of one has answered: waiting for a link with ${member}`;
   }
 
   private save(promise: FoundingPromise | null, candidacy: number): void {

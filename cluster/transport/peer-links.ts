@@ -45,7 +45,7 @@ import { SentCounts } from './peer/outbox.ts';
 import { OwnPauses } from './peer/own-pauses.ts';
 import type { LinkEnd, LinkHost, PeerLink } from './peer/peer-link.ts';
 import type { PeerLog } from './peer/refusal-log.ts';
-import { isQuiet } from './peer/refusals.ts';
+import { isQuiet, type Refusal } from './peer/refusals.ts';
 import type { PeerTls } from './peer/tls.ts';
 
 export interface PeerLinksOptions {
@@ -193,6 +193,16 @@ export class PeerLinks implements PeerNetwork, LinkHost {
   /** See `LinkHealth`. */
   get transitMs(): number {
     return this.health.transitMs;
+  }
+
+  /** Names a dialed node that has answered as a member of a cluster but has no link, and the reason. Null: none. */
+  get refusingMember(): string | null {
+    return this.connections.refusingMember;
+  }
+
+  /** Returns why the node with this name has no link although it answers at its address, or null. */
+  refusalOf(name: string): Refusal | null {
+    return this.connections.refusalOf(name);
   }
 
   /**

@@ -168,6 +168,7 @@ export class ClusterNode {
       store: stores.raft,
       network,
       isAwaitingAnswers: () => links.isAwaitingAnswers,
+      refusingMember: () => links.refusingMember,
       turn,
       timers: referencedTimers,
       clock,
@@ -276,6 +277,7 @@ export class ClusterNode {
       isDiskStalled: (nodeId) => this.member.health.of(nodeId).isDiskStalled,
       minority: () => this.member.minority(),
       hasVote: (nodeId) => this.member.metadata.status?.membership.voters.includes(nodeId) === true,
+      refusalOf: (name) => this.links.refusalOf(name),
       shedLeaders: () => new Promise((resolve) => this.replication.driver.shedLeaders(resolve)),
       listener: () => ({
         interface: this.parts.settings.listen?.host ?? '[::]',

@@ -36,6 +36,22 @@ test('two nodes that have lost their disks found no second cluster', async (cont
     assert.match(await a.metrics(), /^warren_node_fault\{node="b@localhost",cause="lost-disk"\} 1$/m);
   });
 
+  await context.test('they wait if the survivor refuses them, and the survivor says that they run', async () => {
+    await each(lost, (machine) => machine.loseDisk());
+    await each(lost, (machine) =>
+      machine.startWithCookie('another-cookie', ...settings, `warren.node_name=${machine.name}`),
+    );
+    // The line is repeated after the time for which a node waits for a peer that is down.
+    await each(lost, (machine) => machine.says(/(founds no cluster.*a@localhost.*different cookies.*){2}/s));
+    assert.deepEqual(
+      lost.map(({ isServing }) => isServing),
+      [false, false],
+    );
+    await eventually(true, async () =>
+      /runs, but its links are refused/.test((await a.control('explain', 'cluster')).out),
+    );
+  });
+
   await context.test('they wait if the survivor was stopped before they started, and is slow to answer', async () => {
     await each(lost, (machine) => machine.loseDisk());
     await a.does('stop_app');

@@ -110,6 +110,17 @@ export class PeerConnections {
     return [...this.dialers.values()].some((dialer) => dialer.isAwaitingAnswer);
   }
 
+  get refusingMember(): string | null {
+    for (const { address, memberRefusal } of this.dialers.values()) {
+      if (memberRefusal !== null) return `${address.name ?? addressText(address)} (${memberRefusal.text})`;
+    }
+    return null;
+  }
+
+  refusalOf(name: string): Refusal | null {
+    return [...this.dialers.values()].find(({ address, refusal }) => address.name === name && refusal)?.refusal ?? null;
+  }
+
   get codec(): LinkCodec {
     invariant(this.parts !== null, 'the module for links is loaded before the first link');
     return this.parts.codec;
@@ -292,6 +303,7 @@ export class PeerConnections {
 
   private onDialRefused(dialer: PeerDialer, refusal: Refusal & { isByUs: boolean }, card: PeerCard | null): void {
     const where = addressText(dialer.address);
+    dialer.noteRefusal(refusal, card);
     const isStopped = refusal.reason === 'stopped-member';
     if (isStopped && card !== null) this.options.onStoppedMember?.(card);
     const isThere = refusal.reason !== 'closed' && refusal.reason !== 'timeout' && !isStopped;

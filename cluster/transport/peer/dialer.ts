@@ -12,6 +12,8 @@ import { isIP } from 'node:net';
 import type { PeerAddress } from './address.ts';
 import type { PeerDial } from './dial.ts';
 import { HostLookup, type Resolve } from './host-lookup.ts';
+import type { PeerCard } from './link-codec.ts';
+import { isLasting, type Refusal } from './refusals.ts';
 
 const FIRST_RETRY_MS = 100;
 const RETRY_MS_MAX = 2000;
@@ -45,6 +47,10 @@ export class PeerDialer {
   lastIp: string | null = null;
   /** The addresses of the latest attempt. Empty while it waits for a lookup. */
   ips: readonly string[] = [];
+  /** Why the node of this address has no link although it runs, as of the latest attempt. Null if it did not answer. */
+  refusal: Refusal | null = null;
+  /** Why there is no link, if the latest answer came from a member of a cluster. It stays while nobody answers. */
+  memberRefusal: Refusal | null = null;
   private readonly host: DialerHost;
   /** Null if the host is an IP address. */
   private readonly lookup: HostLookup | null;
@@ -100,6 +106,17 @@ export class PeerDialer {
   }
 
   /**
+   * Records what a failed attempt has shown. The other node may not have proved that it knows the cookie.
+   * @param card what it has presented, or null
+   */
+  noteRefusal(refusal: Refusal, card: PeerCard | null): void {
+    this.refusal = isLasting(refusal) && (card === null || card.name === this.address.name) ? refusal : null;
+    if (card !== null) this.memberRefusal = card.clusterId === null ? null : refusal;
+    // A listener refuses a version before it presents itself. Only a cluster's feature level rules out older versions.
+    else if (refusal.reason === 'protocol-version') this.memberRefusal = refusal;
+  }
+
+  /**
    * Schedules the next attempt after a failed one.
    * @param isRefusal true if a node refused the link, false if no node answered
    * @param nodeId of the node that has answered, if it is known
@@ -121,6 +138,8 @@ export class PeerDialer {
   onLinked(nodeId: string): void {
     if (nodeId !== this.nodeId) return;
     this.failures = 0;
+    this.refusal = null;
+    this.memberRefusal = null;
     this.rest();
   }
 

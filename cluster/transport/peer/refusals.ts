@@ -46,6 +46,19 @@ export interface Refusal {
 
 const quiet: ReadonlySet<string> = new Set(['self', 'duplicate', 'stopping', 'stopped-member', 'replaced']);
 const final: ReadonlySet<string> = new Set(['not-a-member', 'superseded', 'stopped-member', 'other-cluster']);
+const lasting: ReadonlySet<string> = new Set([
+  'wrong-cookie',
+  'protocol-version',
+  'other-cluster',
+  'superseded',
+  'old-incarnation',
+  'copied-disk',
+]);
+
+/** Returns whether the other node runs, and gets no link until an operator has removed the cause. */
+export function isLasting(refusal: Refusal): boolean {
+  return lasting.has(refusal.reason);
+}
 
 /** Returns whether the refusal is expected and need not be logged. */
 export function isQuiet(refusal: Refusal): boolean {

@@ -6,6 +6,7 @@
  */
 import type { NodeDefinition, NodeTags } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import type { Refusal } from '../../../cluster/transport/peer/refusals.ts';
 import type { NodeFault } from '../../alarms/warnings.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { ListenerStatus } from '../../network/listener-status.ts';
@@ -37,6 +38,8 @@ export interface MemberStatus {
   readonly isDrained: boolean;
   /** Set for a disc node that was stopped and has given up its vote (replication rule 66). */
   readonly hasResigned?: true;
+  /** Set for a member that does not count as running, although its process answers: why it gets no link. */
+  readonly refusal?: Refusal;
   /** Null if the member did not answer. */
   readonly report: MemberReport | null;
 }
@@ -123,7 +126,14 @@ export class ClusterOperations {
     if (nodeId === this.nodeId) return { ...member, report: this.own() };
     if (!this.isRunning(node)) {
       const hasResigned = kind === 'disc' && this.peers?.hasVote(nodeId) === false;
-      return { ...member, isRunning: false, ...(hasResigned && { hasResigned }), report: null };
+      const refusal = this.peers?.refusalOf(name);
+      return {
+        ...member,
+        isRunning: false,
+        ...(hasResigned && { hasResigned }),
+        ...(refusal && { refusal }),
+        report: null,
+      };
     }
     const answer = (await this.peers?.questions.ask(nodeId, { about: 'node' })) ?? null;
     return { ...member, report: answer === null ? null : reportOf(answer) };

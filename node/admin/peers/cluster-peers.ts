@@ -6,6 +6,7 @@ import type { PlannedMove } from '../../../cluster/replicas/leader-balance.ts';
 import type { QueuePlacement } from '../../../cluster/replicas/queue-placement.ts';
 import type { ReplicasStatus } from '../../../cluster/replicas/replicas-status.ts';
 import type { SentCounts } from '../../../cluster/transport/peer/outbox.ts';
+import type { Refusal } from '../../../cluster/transport/peer/refusals.ts';
 import type { MessageSource } from '../../broker/publishing/republishing.ts';
 import type { ListenerStatus } from '../../network/listener-status.ts';
 import type { PeerQuestions } from './peer-questions.ts';
@@ -23,6 +24,8 @@ export interface ClusterPeers {
   /** Transfers this node's leaderships where possible, within a time limit. Called before a stop. */
   handOver(): Promise<void>;
   hasVote(nodeId: string): boolean;
+  /** See `PeerLinks.refusalOf`. */
+  refusalOf(name: string): Refusal | null;
   /** Transfers the leaderships of queues where possible. This node continues to lead the other queues. */
   shedLeaders(): Promise<void>;
   /** See `Liveness.isLeaseCurrent`. */

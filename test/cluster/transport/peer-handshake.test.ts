@@ -6,6 +6,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
+import { type DialerHost, PeerDialer } from '../../../cluster/transport/peer/dialer.ts';
+import type { PeerCard } from '../../../cluster/transport/peer/link-codec.ts';
 import { RefusalLog } from '../../../cluster/transport/peer/refusal-log.ts';
 import { refusalBeforeProof } from '../../../cluster/transport/peer/refusals.ts';
 import { startNodes, TestNode, type TestNodeOptions, untilLinked } from './support/peer-nodes.ts';
@@ -67,6 +69,38 @@ for (const { what, dialer, listener, text } of cases) {
     }
   });
 }
+
+for (const [what, listener, isMember, reason] of [
+  ['a member with another cookie', { clusterId: 'c', cookie: 'other' }, true, 'wrong-cookie'],
+  ['a member of a cluster with newer features', { clusterId: 'c' }, true, 'protocol-version'],
+  ['an empty node with another cookie', { cookie: 'other' }, false, 'wrong-cookie'],
+] as const) {
+  test(`a dialer knows that it is refused by ${what}`, withinMs, async (context) => {
+    const from = new TestNode({ name: 'rabbit@dialer' });
+    const to = new TestNode({ ...listener, name: 'rabbit@listener' });
+    if (reason === 'protocol-version')
+      to.links.setCluster({ clusterId: 'c', name: 'c', featureLevel: FEATURE_LEVEL + 1 });
+    await startNodes(context, from, to);
+    const known = () => [
+      from.links.refusalOf(to.name)?.reason,
+      from.links.refusingMember?.startsWith(to.name) ?? false,
+    ];
+    from.know(to);
+    await from.until(() => from.logs.length > 0);
+    assert.deepEqual(known(), [reason, isMember]);
+  });
+}
+
+test("a member's refusal counts while its address is silent, and ends when an empty node answers there", () => {
+  const dialer = new PeerDialer({ name: cardOf().name, host: '127.0.0.1', port: 1 }, {} as DialerHost); // it never dials
+  const known = (reason: string, card: PeerCard | null) => {
+    dialer.noteRefusal({ reason, text: '' }, card);
+    return [dialer.refusal?.reason, dialer.memberRefusal?.reason];
+  };
+  assert.deepEqual(known('protocol-version', null), ['protocol-version', 'protocol-version']);
+  assert.deepEqual(known('closed', null), [undefined, 'protocol-version']);
+  assert.deepEqual(known('wrong-cookie', cardOf({ clusterId: null })), ['wrong-cookie', undefined]);
+});
 
 test('an older incarnation of a disk, and a second process with it, are refused', withinMs, async (context) => {
   const nodeId = 'b'.repeat(32);

@@ -23,6 +23,7 @@ export class Machine {
   readonly name: string;
   private readonly folder: string;
   private readonly logFile = join(temporaryFolder('log'), 'log');
+  private cookie = COOKIE;
   private warren: WarrenProcess | null = null;
 
   constructor(context: TestContext, name: string) {
@@ -40,10 +41,15 @@ export class Machine {
   }
 
   /** Starts the process and waits until its admin service answers. */
-  async start(...settings: readonly string[]): Promise<void> {
+  start(...settings: readonly string[]): Promise<void> {
+    return this.startWithCookie(COOKIE, ...settings);
+  }
+
+  async startWithCookie(cookie: string, ...settings: readonly string[]): Promise<void> {
+    this.cookie = cookie;
     rmSync(this.logFile, { force: true });
     const words = ['--port', '127.0.0.1:0', ...settings.flatMap((setting) => ['--set', setting])];
-    const environment = { RABBITMQ_ERLANG_COOKIE: COOKIE };
+    const environment = { RABBITMQ_ERLANG_COOKIE: cookie };
     const options = { dataDir: this.folder, words, environment, outputFile: this.logFile };
     this.warren = WarrenProcess.launch(options, this.readyFile);
     await eventually(0, async () => (await this.control('ping')).code);
@@ -81,7 +87,7 @@ export class Machine {
 
   async control(...words: readonly string[]): Promise<Ended> {
     try {
-      const out = await warrenctl(['--data-dir', this.folder, '--erlang-cookie', COOKIE, ...words]);
+      const out = await warrenctl(['--data-dir', this.folder, '--erlang-cookie', this.cookie, ...words]);
       return { out, err: '', code: 0 };
     } catch (error) {
       // The exit code is not 0.

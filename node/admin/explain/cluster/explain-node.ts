@@ -59,16 +59,30 @@ export function explainFaults(members: readonly MemberStatus[]): Finding[] {
 
 export function explainMajority(members: readonly MemberStatus[]): Finding | null {
   const { spare, tally } = votesOf(members);
-  const missing = members.filter(({ isRunning }) => !isRunning).map(({ name }) => name);
+  const missing = members.filter(({ isRunning }) => !isRunning);
   if (spare >= 0 || missing.length === 0) return null; // an ephemeral node has no disc node at all
+  const stopped = missing.filter(({ refusal }) => refusal === undefined).map(({ name }) => name);
+  const refused = missing.filter(({ refusal }) => refusal !== undefined).map(({ name }) => name);
+  const advice = [
+    ...(stopped.length > 0 ? [`Start ${names(stopped)}, or repair the network.`] : []),
+    ...(refused.length > 0 ? [`Remove the cause for which links with ${names(refused)} are refused.`] : []),
+  ];
   const text = `The cluster has no majority (${tally}): declarations are refused, and queues cannot fail over.`;
-  return problem('no-majority', text, [], `Start ${names(missing)}, or repair the network.`);
+  return problem('no-majority', text, [], advice.join(' '));
 }
 
 function down({ member, members, copyCount, dependent, startCommand }: NodeState): Finding {
   const { spare, tally } = votesOf(members);
   const start = startNode(member.name, startCommand);
   const evidence = [spare === 0 ? `${tally}: another failure would end the majority` : tally];
+  const { refusal } = member;
+  if (refusal !== undefined) {
+    const advice =
+      refusal.reason === 'protocol-version'
+        ? 'Install the version of the other members on it.'
+        : 'Remove the cause, and restart it.';
+    return problem('node-down', 'The node runs, but its links are refused.', [refusal.text, ...evidence], advice);
+  }
   const text = 'The node is down or unreachable.';
   if (dependent.length > 0) {
     return problem(

@@ -20,7 +20,7 @@ export function tooFewCopies(queue: Queue, { rows }: Pick<QueueReplicas, 'rows'>
   const lack = filling.length === 0 ? 'running' : 'complete';
   const advice = [
     ...(filling.length === 0 ? [] : [`It continues by itself when the replicas on ${names(filling)} have caught up.`]),
-    ...(down.length === 0 ? [] : [`Start ${names(down)}.`]),
+    ...(down.length === 0 ? [] : [`Bring back ${names(down)}.`]),
     `To confirm with fewer copies, which another failure may destroy: ${forcing(queue, rows, policies)}`,
   ];
   const text = `Too few replicas are ${lack}: the queue takes messages but does not confirm them.`;

@@ -61,8 +61,8 @@ export function availability({
     const text = 'The queue has no leader: it cannot take or deliver messages.';
     const advice =
       synced.length === 0
-        ? 'Start the nodes that have replicas of it.'
-        : `Start one of the nodes that have all of its messages: ${names(synced)}.`;
+        ? 'Bring back the nodes that have replicas of it.'
+        : `Bring back one of the nodes that have all of its messages: ${names(synced)}.`;
     return problem('no-leader', text, holders, advice);
   }
   const ofSession = replicas.length > 1 ? null : sessionDown(name, leader);
@@ -71,8 +71,8 @@ export function availability({
   const remedy = type === 'stream' ? 'add_replica' : 'the policy key ha-mode or the type quorum';
   const advice =
     replicas.length > 1
-      ? 'Another replica takes over within seconds if it has all messages. Otherwise, start the node.'
-      : `Start the node. To survive the loss of a node, give the queue replicas with ${remedy}.`;
+      ? 'Another replica takes over within seconds if it has all messages. Otherwise, bring the node back.'
+      : `Bring the node back. To survive the loss of a node, give the queue replicas with ${remedy}.`;
   return problem('leader-down', text, holders, advice);
 }
 
@@ -83,7 +83,7 @@ function confirmsWaiting({ replicas: all, numbers }: QueueState): Finding | null
     'confirms-waiting',
     `The queue takes messages but does not confirm them: it waits for ${names(awaited)}.`,
     all.map(describeReplica),
-    `Start ${names(awaited)}, or repair the network.`,
+    `Bring back ${names(awaited)}, or repair the network.`,
   );
 }
 
@@ -107,7 +107,7 @@ function replicas({ vhost, name, replicas: all, numbers, isSyncStopped }: QueueS
           'replicas-missing',
           `${missing.length} of ${count(all.length, 'replica')} of the queue ${missing.length === 1 ? 'is on a node that does' : 'are on nodes that do'} not run: ${names(missing)}.`,
           evidence,
-          'Start these nodes, or remove them with forget_cluster_node if they are lost.',
+          'Bring back these nodes, or remove them with forget_cluster_node if they are lost.',
         ),
     filling.length === 0
       ? null

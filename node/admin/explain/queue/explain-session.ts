@@ -12,7 +12,7 @@ export function sessionDown(name: string, leader: string): Finding | null {
     ? 'the client cannot resume its session, and loses the messages of its QoS 0 subscriptions'
     : 'the client cannot resume its session, and publishes that match its subscriptions are not acknowledged';
   const advice =
-    'Start the node, or delete the queue to give up its messages. Sessions have replicas unless a policy with ha-mode or mqtt.durable_queue_type = classic prevents it.';
+    'Bring the node back, or delete the queue to give up its messages. Sessions have replicas unless a policy with ha-mode or mqtt.durable_queue_type = classic prevents it.';
   return problem('session-down', text, [effect], advice);
 }
 

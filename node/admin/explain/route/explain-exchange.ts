@@ -58,7 +58,7 @@ export function storeDown(queue: string, ofQueue: Finding): Finding {
     'store-down',
     text,
     [ofQueue.sentence, ...ofQueue.evidence],
-    'Start the nodes that have its replicas.',
+    'Bring back the nodes that have its replicas.',
   );
 }
 
