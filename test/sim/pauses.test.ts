@@ -13,6 +13,7 @@ async function standStill(life: Backlog, node: SimNode, ms: number): Promise<voi
 for (const [whose, consumerIndex, pausedIndex] of [
   ['the node of both', 0, 0],
   ["the queue's node", 1, 0],
+  ["the consumer's node", 1, 1],
 ] as const) {
   test(`a consumer has its whole time-out although ${whose} stands still`, async () => {
     const life = await Backlog.begin(SINGLE, 1, 3, false);

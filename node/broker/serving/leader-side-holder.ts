@@ -27,6 +27,7 @@ export interface LeaderSideClients extends SharedWindow {
   /** Whether deliveries without acknowledgement are kept until the node settles them (rule 58). */
   readonly settlesOnArrival: boolean;
   reply(queueId: number, request: number, reply: QueueReply): void;
+  unlinkedMsSince(monotonicMs: number): number;
   /** Pauses all consumers of the node whose path is full. */
   updateFlow(): void;
 }
@@ -155,6 +156,10 @@ export class LeaderSideHolder implements ConsumerSink, QueueReplySink {
   onCancelled(_holder: HolderId, reason: CancelReason): void {
     this.isSubscribed = false;
     this.clients.carrier?.pathOf(this.queue.id).answers.onCancelled(this.remoteId, reason);
+  }
+
+  unlinkedMsSince(monotonicMs: number): number {
+    return this.clients.unlinkedMsSince(monotonicMs);
   }
 
   onAckTimeout(_holder: HolderId, timeoutMs: number): void {
