@@ -139,7 +139,7 @@ function deadLetters(type: string, heldCount: number): Step {
 export const STEPS: readonly Step[] = [
   workers('classic'),
   largeTransaction('quorum', 160),
-  requeues(200),
+  requeues(isLongRun ? 120 : 200), // 200 would take more than 30 syncs
   ...(isLongRun ? [workers('quorum'), largeTransaction('classic', 60), deadLetters('classic', 120)] : []),
 ];
 
