@@ -18,7 +18,7 @@ import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { isObject } from '../../../proto/base/json.ts';
 import { names, queueNames, shortened } from '../../base/words.ts';
-import { OPERATOR_POLICY, VHOST_LIMITS } from '../parameters/stored-parameters.ts';
+import { LOGIN_PARAMETER, OPERATOR_POLICY, VHOST_LIMITS } from '../parameters/stored-parameters.ts';
 import { permissionJson, policyValue, topicPermissionJson } from '../records.ts';
 import { namedUserLimits, namedVhostLimits } from '../vhosts/limits.ts';
 import type { Header, Row, SavedQueue } from './header.ts';
@@ -29,8 +29,6 @@ import { dropsAlike, dropsMessages, federationOf, forNodes, policyOf, queuesWith
 /** Number of differences that are listed, and the length of a value in them. All notes travel in one reply. */
 const DIFFERENCES_MAX = 1000;
 const VALUE_CHARS_MAX = 300;
-/** The names of the global parameters with which plugins admit clients to a vhost. */
-const LOGIN_PARAMETER = /vhost/;
 /** The components of the parameters that connect to other brokers. */
 const LINK = /^(shovel$|federation-)/;
 const UPSTREAM = 'federation-upstream';

@@ -19,7 +19,7 @@ export const CLUSTER_NAME = 'cluster_name';
 export const CLUSTER_ID = 'internal_cluster_id';
 export const HASH_PARAMETER = 'imported_definition_hash';
 /** The names of the global parameters with which plugins admit clients to a vhost. */
-const LOGIN_PARAMETER = /vhost/;
+export const LOGIN_PARAMETER = /vhost/;
 /** Names of components. */
 export const OPERATOR_POLICY = 'operator_policy';
 export const VHOST_LIMITS = 'vhost-limits';
