@@ -5,7 +5,7 @@
  * It stays lent until the socket of the reader has taken it. While others wait for room, readers that cannot use their
  * piece give it back, and a connection that does not read is closed.
  */
-import type { Clock } from '../../../proto/base/clock.ts';
+import { type Clock, dueMs } from '../../../proto/base/clock.ts';
 import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
 import type { ClientConnection, ConnectionRegistry } from '../front-end/front-end.ts';
 
@@ -123,11 +123,11 @@ export class Loans<Piece> implements DeadlineItem {
     for (const { borrowers, bytes } of [...this.loans.values()]) {
       if (this.waiting.size === 0) return;
       for (const borrower of [...borrowers.keys()]) {
-        const keptMs = nowMs - (borrowers.get(borrower) ?? NOT_YET);
-        if (keptMs < KEEP_MS) continue;
+        const lentAtMs = borrowers.get(borrower) ?? NOT_YET;
+        if (nowMs - lentAtMs < KEEP_MS) continue;
         const connection = borrower.isSending ? connections.get(borrower.connectionName) : undefined;
         if (connection === undefined || !hasOutput(connection)) borrower.onRecalled();
-        else if (keptMs >= SEND_MS + bytes / SEND_BYTES_PER_MS) {
+        else if (nowMs >= dueMs(this.host.clock, lentAtMs, SEND_MS + bytes / SEND_BYTES_PER_MS)) {
           connection.close(`the client does not read ${bytes} bytes of a stream, and other consumers wait for memory`);
         }
       }

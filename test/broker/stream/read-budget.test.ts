@@ -95,6 +95,20 @@ test('readers at different offsets wait for room, which idle readers give back a
   );
 });
 
+test('a pause of the node does not count against a reader that keeps a piece', async () => {
+  const scene = new Scene();
+  const { a } = scene.two;
+  for (let i = 0; i < 5; i++) await scene.append(scene.on(), '', [LARGE]);
+  const readers = times(5, (offset) => new Reader(a, offset, true));
+  await scene.settle();
+  const closedCount = (): number => readers.filter(({ isClosed }) => isClosed).length;
+  Object.assign(a.broker.clock, { pausedMsSince: () => 30_000 });
+  await scene.pass(31);
+  assert.equal(closedCount(), 0);
+  await scene.pass(30);
+  assert.equal(closedCount(), 1);
+});
+
 test('readers share a large sub-entry, and one that has to give it back continues at its next message', async () => {
   const scene = new Scene();
   const { a } = scene.two;
