@@ -12,6 +12,7 @@ import type { MemberOutcome, MemberRequestFrame } from '../../proto/peer/member-
 import type { Command } from '../metadata/commands.ts';
 import type { NodeDefinition } from '../metadata/definitions.ts';
 import { hasFeature } from '../metadata/features.ts';
+import { isOnlySilent } from '../metadata/state.ts';
 import type { PeerNetwork } from '../peer-network.ts';
 import type { RaftStatus } from '../raft/raft-group-api.ts';
 import type { MetadataDriver } from '../raft-driver/metadata-driver.ts';
@@ -22,6 +23,8 @@ const ASKED_TICKS = 60;
 const ABSENT_TICKS_MAX = 600;
 /** Ticks after which a registered node is removed if it is not a raft member. Allows for a registration in progress. */
 const ORPHAN_TICKS = 40;
+/** Ticks in which a running node links again after a firewall has reset its link. */
+const RELINK_TICKS = 20;
 /** The number of entries that a learner may lack when it becomes a voter. It receives them together with the change. */
 const PROMOTION_LAG_MAX = 64;
 
@@ -44,6 +47,8 @@ export class MemberReconciler {
   private readonly resigned = new Map<string, number>();
   /** Ids whose row was removed since this process started. */
   private readonly gone = new Set<string>();
+  /** The nodes whose last link was closed by the other end, with the ticks since then. */
+  private readonly closedTicks = new Map<string, number>();
   private readonly sinceTick = new Map<string, number>();
   private isProposing = false;
   private ticks = 0;
@@ -58,12 +63,19 @@ export class MemberReconciler {
     this.driver = driver;
     this.network = network;
     this.appliedIndexOf = appliedIndexOf;
+    network.subscribe({
+      onLinkUp: (peer) => void this.closedTicks.delete(peer.nodeId),
+      onLinkDown: (peerId, _link, isRefused) => {
+        if (isRefused && driver.view.get('nodes', peerId) !== null) this.closedTicks.set(peerId, 0);
+      },
+    });
     driver.subscribe({
       onChanges: (changes) => {
         for (const change of changes) {
           if (change.table !== 'nodes') continue;
           if (change.after === null) this.gone.add(change.key);
           else this.gone.delete(change.key);
+          if (change.after === null) this.closedTicks.delete(change.key);
         }
       },
     });
@@ -136,6 +148,7 @@ export class MemberReconciler {
   /** Call it every 50 ms while this node is the controller. */
   tick(): void {
     this.ticks++;
+    for (const [nodeId, ticks] of this.closedTicks) this.closedTicks.set(nodeId, ticks + 1);
     const status = this.driver.status;
     if (status === null || this.isProposing || !this.isSettled(status)) return;
     this.forgetOldWishes();
@@ -220,6 +233,7 @@ export class MemberReconciler {
       }
       const former = this.rowNamed(wish.request.name, nodeId);
       if (former !== null) {
+        if (this.mayReturnWithQueues(former)) continue;
         // A new disk uses the name of an existing member, so that member's former disk is permanently gone.
         const isReplaced = hasFeature(this.driver.view, 'complete_copies');
         this.propose({ type: 'remove-node', nodeId: former.nodeId, ...(isReplaced && { isReplaced }) }, wish);
@@ -227,6 +241,21 @@ export class MemberReconciler {
       }
       this.driver.proposeMembership({ type: 'add-learner', nodeId });
       return true;
+    }
+    return false;
+  }
+
+  /**
+   * The name may also have been given twice by mistake, while the member is silent. Its removal would delete queues. A link that
+   * stays closed takes the place of a port that stays closed, because the new node may have opened that port.
+   */
+  private mayReturnWithQueues({ nodeId, isUp }: NodeDefinition): boolean {
+    const { view } = this.driver;
+    const staysClosed = (this.closedTicks.get(nodeId) ?? 0) >= RELINK_TICKS;
+    if (isUp === false && (staysClosed || !isOnlySilent(view, nodeId))) return false;
+    for (const { isDurable, leader, replication } of view.rows('queues')) {
+      const copies = replication?.inSync ?? [leader];
+      if (isDurable && copies.length === 1 && copies[0] === nodeId) return true;
     }
     return false;
   }

@@ -8,6 +8,7 @@
  */
 import assert from 'node:assert/strict';
 import { hasFeature } from '../../cluster/metadata/features.ts';
+import { SILENCE_MS_MAX } from '../../cluster/replication/silence.ts';
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { Random } from '../fuzz/core/random.ts';
 import { FAULTS, pick, restartLater } from './metadata-scenario.ts';
@@ -402,9 +403,15 @@ export async function repair(world: BrokerWorld, nodes: readonly SimNode[]): Pro
   }
   world.texts.push(`${world.nowMs.toFixed(1)} everything is put right`);
   const isPrompt = ({ diskDoneAtMs }: SimNode): boolean => diskDoneAtMs < world.nowMs + DISK_DELAY_MS_MAX;
+  // A new disk may have to wait for the end of the member that it replaces (rule 18).
+  const awaitsEnd = nodes.some(({ name, nodeId }) =>
+    world.serving.every(({ member }) =>
+      [...member.metadata.view.rows('nodes')].some((row) => row.name === name && row.nodeId !== nodeId),
+    ),
+  );
   await world.liveUntil(
     () => world.isAtRest(nodes) && nodes.every((node) => world.brokerOf(node) !== null && isPrompt(node)),
-    20_000,
+    20_000 + (awaitsEnd ? SILENCE_MS_MAX : 0),
     'rest',
   );
 }

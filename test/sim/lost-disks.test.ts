@@ -9,6 +9,7 @@ import { hasFeature } from '../../cluster/metadata/features.ts';
 import { Random } from '../fuzz/core/random.ts';
 import { ReplicaClient } from './support/replica-client.ts';
 import { ReplicationWorld } from './support/replication-world.ts';
+import { Backlog, SINGLE } from './support/sim-backlog.ts';
 import type { SimNode } from './support/sim-node.ts';
 
 /** Starts three nodes with the queue `all`. Its backlog is larger than what the leader keeps in memory. */
@@ -65,3 +66,37 @@ test('by default, the backlog survives the replacement of one disk after the oth
   }
   end();
 });
+
+test('an empty node with the name of a silent member does not delete the queues that only this member has', async () => {
+  const life = await Backlog.begin(SINGLE, 10);
+  const { world, leader, others } = life;
+  leader.pause();
+  await world.live(3000);
+  const twin = world.addNode(leader.name);
+  twin.loseDisk();
+  world.start(twin, others);
+  await world.live(10_000);
+  assert.notEqual(world.definitionOf(SINGLE.name), null);
+  leader.resume();
+  await life.until(() => world.refused.length > 0);
+  assert.match(world.refused.join(), /^another node with the name a@h is running[^,]*$/);
+  await life.read(others[0]!, 10);
+});
+
+for (const [end, withinMs] of [
+  ['crashed', 3000],
+  ['become silent', 65_000],
+] as const) {
+  test(`it replaces a member that has ${end} within ${withinMs} ms`, async () => {
+    const life = await Backlog.begin(SINGLE, 10);
+    const { world, leader, nodes } = life;
+    if (end === 'become silent') life.cutOff(leader);
+    leader.kill();
+    await world.live(end === 'crashed' ? 50 : 3000);
+    leader.loseDisk();
+    world.start(leader, nodes);
+    world.network.unblockAll();
+    await world.liveUntil(() => world.isAtRest(nodes) && world.brokerOf(leader) !== null, withinMs, 'the replacement');
+    assert.equal(world.definitionOf(SINGLE.name), null);
+  });
+}
