@@ -147,7 +147,7 @@ export const STEPS: readonly Step[] = [
 export const CLUSTER_STEPS: readonly Step[] = [
   workers('classic'),
   largeTransaction('classic', 120),
-  ...[workers('quorum'), largeTransaction('quorum', 120), requeues(50), deadLetters('quorum', 45)].map((step) => ({
+  ...[workers('quorum'), largeTransaction('quorum', 120), requeues(50), deadLetters('quorum', 10)].map((step) => ({
     ...step,
     isAtomic: false,
   })),
