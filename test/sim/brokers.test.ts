@@ -20,7 +20,14 @@ import {
   moves,
   troubles,
 } from './broker-scenario.ts';
-import { ADOPTION_SEEDS, BROKER_SEEDS, CREDIT_SEEDS, DAMAGE_SEEDS, MOVE_SEEDS } from './seeds/brokers.ts';
+import {
+  ADOPTION_SEEDS,
+  BROKER_SEEDS,
+  CREDIT_SEEDS,
+  DAMAGE_SEEDS,
+  MOVE_SEEDS,
+  TROUBLE_SEEDS,
+} from './seeds/brokers.ts';
 import type { BrokerWorld } from './support/broker-world.ts';
 import { TROUBLE_EVENTS } from './support/sim-troubles.ts';
 
@@ -124,6 +131,6 @@ test('consumers get exactly their credit, and their drains are answered, whateve
 });
 
 test('resets, blackouts, slow links and standstills of some seconds destroy nothing and close no client', async () => {
-  const counts = await live(troubles, fromOne(LIVES_WITH_TROUBLES));
+  const counts = await live(troubles, [...TROUBLE_SEEDS.map(({ seed }) => seed), ...fromOne(LIVES_WITH_TROUBLES)]);
   for (const what of [...TROUBLE_EVENTS, 'reply queue used', 'delayed job arrived']) assert.ok(counts.has(what), what);
 });

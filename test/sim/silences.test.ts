@@ -152,3 +152,21 @@ test('x-expires counts from the answer to a declaration that has waited for a si
   assert.notEqual(world.definitionOf('q'), null);
   await world.liveUntil(() => world.definitionOf('q') === null, 200, 'the expiry');
 });
+
+test('a declaration renews x-expires although a broken link has lost its notice to the leader', async () => {
+  const { world, nodes } = await serveQueues(1, 3);
+  const [leader, other] = nodes as [SimNode, SimNode];
+  const plan = await declare(world, leader, { name: 'q', arguments: [['x-expires', 3000]] });
+  await world.live(2000);
+  const connection = world.connectTo(world.brokerOf(other)!);
+  void world.declare(plan, connection);
+  connection.ask(
+    connection.find('q')!,
+    (queue, sink, token) => queue.counts(sink, token),
+    () => {},
+  );
+  for (const { name } of nodes) world.network.breakLink(other.name, name);
+  await world.live(2900);
+  assert.notEqual(world.definitionOf('q'), null);
+  await world.liveUntil(() => world.definitionOf('q') === null, 500, 'the expiry');
+});

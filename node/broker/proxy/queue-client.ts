@@ -78,6 +78,8 @@ export class QueueClient implements LiveQueue, FlowOwner {
   private leadQuestions = 0;
   /** Requests that wait for `isLeaderConfirmed`. */
   private readonly parked = new ParkedQuestions();
+  /** True from the declaration of a queue with x-expires until the leader has answered the counts that follow it. */
+  private isTouchOwed = false;
   private readonly publishes = new RemotePublishes(this);
   /** True while new publishes are kept from the local leader, because it may have been replaced. */
   private isProbing = false;
@@ -216,6 +218,7 @@ export class QueueClient implements LiveQueue, FlowOwner {
   }
 
   touch(isDeclared = false): void {
+    this.isTouchOwed = this.settings.expiresMs !== null;
     this.path?.requests.onQuestion(0, this.id, QueueQuestion.touch, isDeclared ? TOUCH_DECLARED : 0);
   }
 
@@ -495,6 +498,8 @@ export class QueueClient implements LiveQueue, FlowOwner {
     if (this.isGone(sink, token)) return;
     const { path } = this;
     if (!this.canAsk(sink, token, null, () => this.question(question, flags, sink, token)) || path === null) return;
+    // A touch has no answer, and is lost without a link. The counts are repeated until they arrive, so they take it along.
+    if (question === QueueQuestion.counts && this.isTouchOwed) this.touch();
     path.requests.onQuestion(this.leader.ask(this, this.asker(sink, token, null)), this.id, question, flags);
   }
 
@@ -523,6 +528,7 @@ export class QueueClient implements LiveQueue, FlowOwner {
     return {
       onAnswer: (reply) => {
         const told = reply.type === 'moved' && onLost !== null ? onLost : reply;
+        if (reply.type === 'counts') this.isTouchOwed = false;
         before?.(told);
         sink.onQueueReply(this, token, told);
       },

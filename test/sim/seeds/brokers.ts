@@ -39,3 +39,8 @@ export const CREDIT_SEEDS: typeof BROKER_SEEDS = [
 export const MOVE_SEEDS: typeof BROKER_SEEDS = [
   { seed: 201046, found: 'a quorum queue kept two copies of a message that it had requeued as its epoch ended' },
 ];
+
+/** Seeds that have found a bug in the scenario `troubles`. */
+export const TROUBLE_SEEDS: typeof BROKER_SEEDS = [
+  { seed: 1190, found: 'a declaration did not renew x-expires while its node had no link to the leader' },
+];
