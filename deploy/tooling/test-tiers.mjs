@@ -15,7 +15,8 @@ export const nightlyTests = [
   'admin/backup/oversized',
   'admin/backup/uncertain',
   'bench/scripts',
-  // The conformance suite on other queues. Kept: clustered/conformance.
+  // The conformance suite on other queues. Kept: the part `differential`, which also goes through a node of a cluster.
+  'clustered/conformance',
   'conformance/stand-ins/late',
   'conformance/stand-ins/moved',
 
@@ -110,7 +111,7 @@ export const nightlyTests = [
   'host/young-generation',
   'network/tls/revocation',
 
-  // What operators see while a node is down. Kept: clustered/administration, management-objects, mqtt/operations.
+  // What operators see while a node is down. Kept: clustered/administration and mqtt/operations.
   'clustered/certificate-warnings',
   'clustered/events-and-traces',
   'clustered/logins',
@@ -126,7 +127,7 @@ export const nightlyTests = [
   'plugins/management/inspection/cluster',
   'plugins/stomp/operations',
 
-  // Plugins while a node is killed. Kept: the other clusters of each protocol, and clients-apt/integrations.
+  // Plugins while a node is killed. Kept: mqtt/exactly-once/kill, clustered/streams, and clients-apt/integrations.
   'clustered/exchange-types',
   'clustered/plugin-listener',
   'clustered/stateful-exchanges',
@@ -141,13 +142,42 @@ export const nightlyTests = [
   'plugins/mqtt/retained-cluster',
   'plugins/mqtt/session-cluster',
   'plugins/shovel/kill',
+
+  // Sweeps and random scripts. Kept: the other files of these folders, management/every-route and fuzz/sessions.
+  'cli/tools/every-command',
+  'conformance/mqtt/scripts',
+  'conformance/random/random-client',
+  'plugins/mqtt/failures/interruptions',
+  'plugins/stomp/failures/interruptions',
+
+  // Packages and probes. Kept: pack/pack, deploy/entry-point, and the life of the StatefulSet.
+  'deploy/debian',
+  'deploy/npm-scripts',
+  'deploy/probe',
+
+  // Migrations. Kept: plugins/migration/one-broker and clients-apt/migration.
+  'plugins/migration/nodes',
+  'plugins/migration/streams',
+  'plugins/migration/versions',
+  'clients-apt/migration-backlogs',
+  'clients-apt/migration-logins',
+
+  // Real processes that mostly wait. Kept: the same subjects in the simulator, or inside the test process.
+  'admin/explain/explain-cluster',
+  'cli/reach/processes',
+  'clients-apt/celery-fairness',
+  'cluster/transport/peer-lossy',
+  'clustered/credit',
+  'clustered/management-objects',
+  'clustered/paused-node',
+  'network/tls/grpc-tls',
+  'plugin-host/links/blocked',
+  'plugins/stomp/cluster',
+  'plugins/stream/cluster',
 ];
 
 /** Files that `npm test` leaves out. They start in this order, so the slowest come first. */
 export const longTests = [
-  // The conformance suite, repeated on a cluster.
-  'clustered/conformance',
-
   // Many starts of a real process, full disks, and hundreds of megabytes of messages.
   'crash/backlog',
   'crash/damage',
@@ -161,6 +191,7 @@ export const longTests = [
 
   // Many cases, of which `--sample` takes a few, and measurements of the heap.
   'admin/backup/round-trip',
+  'admin/backup/situations',
   'crash/plug',
   'deploy/entry-point',
   'fuzz/parsers',
@@ -173,9 +204,6 @@ export const longTests = [
 
   // Images, packages and benchmarks.
   'bench/bench',
-  'deploy/debian',
-  'deploy/npm-scripts',
-  'deploy/probe',
   'pack/pack',
 
   // Many lives of simulated clusters, and many walks through the model.
@@ -191,29 +219,17 @@ export const longTests = [
   'sim/unserved',
 
   // Sweeps through all routes, scripts or points of interruption, and waits for real time.
-  'cli/tools/every-command',
   'clients/manual-pages',
   'conformance/amqp091/large-bodies',
-  'conformance/mqtt/scripts',
-  'conformance/random/random-client',
   'network/pauses',
   'plugins/management/every-route',
   'plugins/migration/one-broker',
-  'plugins/migration/nodes',
-  'plugins/migration/streams',
-  'plugins/mqtt/failures/interruptions',
-  'plugins/stomp/failures/interruptions',
-  'network/tls/grpc-tls',
 
   // Clusters of real processes.
-  'cli/reach/processes',
   'clustered/administration',
   'clustered/alarms',
   'clustered/backup',
-  'clustered/credit',
-  'clustered/management-objects',
   'clustered/members',
-  'clustered/paused-node',
   'clustered/queues-that-end',
   'clustered/replicated',
   'clustered/sick-node',
@@ -221,11 +237,8 @@ export const longTests = [
   'discovery/orders',
   'fixtures/data-formats',
   'plugins/email/outgoing',
-  'admin/explain/explain-cluster',
   'plugins/mqtt/exactly-once/kill',
   'plugins/mqtt/operations',
-  'plugins/stomp/cluster',
-  'plugins/stream/cluster',
 
   // Details of features, like `detailTests`.
   'plugins/mqtt/retained',
@@ -234,7 +247,6 @@ export const longTests = [
   'plugins/mqtt/session-subscriptions',
   'plugins/mqtt/listeners',
   'plugin-host/listener',
-  'plugin-host/links/blocked',
   'plugin-host/uncaught',
   'plugins/migration/relay-amqp',
   'plugins/influxdb/exchange',
@@ -263,7 +275,6 @@ export const longTests = [
   'config/load-files',
   'logging/message-bodies',
   'access/authors',
-  'cluster/transport/peer-lossy',
 ];
 
 /**
@@ -274,7 +285,6 @@ export const detailTests = [
   'access/every-listener',
   'access/limits',
   'admin/backup/backup',
-  'admin/backup/situations',
   'admin/definitions-files',
   'admin/drops',
   'admin/explain/explain-links',
@@ -343,7 +353,6 @@ export const detailTests = [
   'plugins/management/visibility',
   'plugins/migration/protection',
   'plugins/migration/relay-protocols',
-  'plugins/migration/versions',
   'plugins/mqtt/connection',
   'plugins/mqtt/dots',
   'plugins/oauth2/token-connections',

@@ -10,6 +10,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
+import { sampleOf } from '../../support/case-count.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { eventually } from '../../support/wait-for.ts';
 import {
@@ -415,7 +416,7 @@ const SITUATIONS: Readonly<Record<string, Readonly<Record<string, Situation>>>> 
 };
 
 for (const [release, situations] of Object.entries(SITUATIONS)) {
-  for (const [title, situation] of Object.entries(situations))
+  for (const [title, situation] of sampleOf(Object.entries(situations), release === '0.15.0' ? 1 : 4))
     test(`${release}: ${title}`, (context) => check(context, situation));
 }
 
