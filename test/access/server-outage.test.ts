@@ -7,14 +7,14 @@ import rhea from 'rhea';
 import { silentLog } from '../../node/logging/log.ts';
 import { CONNECTIONS_MAX } from '../../node/network/http-client.ts';
 import { Code } from '../../proto/stream/frames.ts';
-import { HttpPublisher, pathOf } from '../plugins/http-publish/support/client.ts';
+import { basic, HttpPublisher, pathOf } from '../plugins/http-publish/support/client.ts';
 import { startApiNode } from '../plugins/management/support/api.ts';
 import { RawMqttClient } from '../plugins/mqtt/support/client.ts';
 import { RawStreamClient } from '../plugins/stream/raw-client.ts';
 import { sendPlain, start, tune } from '../support/raw-client/connect.ts';
 import { RawConnection } from '../support/raw-client/connection.ts';
 import { RawStompClient } from '../support/stomp/client.ts';
-import { waitFor } from '../support/wait-for.ts';
+import { eventually, WAIT_MS_MAX, waitFor } from '../support/wait-for.ts';
 import { AuthServer } from './support/auth-server.ts';
 import { ANNA, expectClientsToSurvive } from './support/outage.ts';
 import { openTestAccess } from './support/test-access.ts';
@@ -30,6 +30,16 @@ async function startServer(t: TestContext) {
   };
   answerWith(ALLOW)();
   return { server, answerWith };
+}
+
+async function openRaw(t: TestContext, port: number): Promise<void> {
+  const connection = await RawConnection.dial({ host: '127.0.0.1', port });
+  t.after(() => connection.destroy());
+  await start(connection);
+  sendPlain(connection);
+  await tune(connection);
+  connection.sendMethod(0, 'connection.open', { virtualHost: '/' });
+  await connection.expect(0, 'connection.open-ok');
 }
 
 describe('running clients continue, and new ones are told to try again', { concurrency: true }, () => {
@@ -61,18 +71,9 @@ test('each protocol reports an unchecked login or vhost as temporary', async (t)
     stream: true,
     config: server.settings(),
   });
-  const address = { host: '127.0.0.1', port: node.ports.amqp! };
   for (const path of ['/user', '/vhost']) {
     server.answer = (question) => (question.includes(path) ? '500 ' : ALLOW);
-    await assert.rejects(async () => {
-      const connection = await RawConnection.dial(address);
-      t.after(() => connection.destroy());
-      await start(connection);
-      sendPlain(connection);
-      await tune(connection);
-      connection.sendMethod(0, 'connection.open', { virtualHost: '/' });
-      await connection.expect(0, 'connection.open-ok');
-    }, /320.*the login server does not answer/s);
+    await assert.rejects(openRaw(t, node.ports.amqp!), /320.*the login server does not answer/s);
     await assert.rejects(RawMqttClient.connect(node.ports.mqtt!, { protocolVersion: 5 }), /"reasonCode":136/);
     await assert.rejects(RawStompClient.connect(node.ports.stomp!), /resource_error/);
     const published = await new HttpPublisher(node.ports.httpPublish!).post(pathOf('', 'q'), '');
@@ -81,17 +82,52 @@ test('each protocol reports an unchecked login or vhost as temporary', async (t)
   }
 });
 
-test('an AMQP 1.0 library repeats a login that could not be checked', async (t) => {
-  const { server } = await startServer(t);
-  const { node } = await startApiNode(t, { config: server.settings() });
-  server.answer = () => (server.questions.length === 1 ? '503 ' : ALLOW);
-  const connection = rhea.create_container().connect({ host: '127.0.0.1', port: node.ports.amqp!, ...ANNA });
-  await once(
-    connection.on('disconnected', () => {}),
-    'connection_open',
-  );
-  connection.close();
-  await once(connection, 'connection_close');
+describe('a login that cannot be checked', { concurrency: true }, () => {
+  /** As with the defaults, the handshake times out before the request. */
+  const SHORT_HANDSHAKE = { handshake_timeout: 1500 };
+
+  for (const [name, answer] of [
+    ['fails', '503 '],
+    ['hangs', null],
+  ] as const) {
+    test(`is repeated by an AMQP 1.0 library if the server ${name}`, { timeout: WAIT_MS_MAX }, async (t) => {
+      const { server } = await startServer(t);
+      const { node } = await startApiNode(t, { config: { ...server.settings(), ...SHORT_HANDSHAKE } });
+      server.answer = () => (server.questions.length === 1 ? answer : ALLOW);
+      const connection = rhea.create_container().connect({ host: '127.0.0.1', port: node.ports.amqp!, ...ANNA });
+      await once(
+        connection.on('disconnected', () => {}),
+        'connection_open',
+      );
+      connection.close();
+      await once(connection, 'connection_close');
+    });
+  }
+
+  for (const path of ['/user', '/vhost']) {
+    test(`gets 320 in AMQP 0-9-1 if the server hangs at ${path}`, async (t) => {
+      const { server } = await startServer(t);
+      const { node } = await startApiNode(t, { config: { ...server.settings(), ...SHORT_HANDSHAKE } });
+      server.answer = (question) => (question.includes(path) ? null : ALLOW);
+      await assert.rejects(openRaw(t, node.ports.amqp!), /320.*the login server does not answer/s);
+    });
+  }
+});
+
+test('a connection for HTTP publishing keeps its login while the server fails', async (t) => {
+  const { server, answerWith } = await startServer(t);
+  const { node } = await startApiNode(t, { httpPublish: true, config: server.settings() });
+  const publisher = new HttpPublisher(node.ports.httpPublish!, ANNA.username, ANNA.password);
+  const post = async (headers = {}) => (await publisher.post(pathOf('amq.topic', 'key'), '', headers)).status;
+  const logins = () => server.questions.filter((question) => question.includes('/user')).length;
+  const accepted = await post();
+  answerWith('503 ')();
+  await eventually(2, async () => {
+    assert.equal(await post(), accepted);
+    return logins();
+  });
+  assert.equal(await post({ authorization: basic(ANNA.username, 'another') }), 503);
+  assert.equal(await post(), 503, 'a new connection has no last answer');
 });
 
 test('the backend cache does not remember that a login could not be checked', async (t) => {

@@ -34,7 +34,13 @@ export class ConnectionLifecycle {
   }
 
   start(handshakeMs: number): void {
-    this.setTimer(handshakeMs, () => this.drop('handshake timed out'));
+    const drop = (): void => this.drop('handshake timed out');
+    this.setTimer(handshakeMs, () => {
+      const { handshake } = this.connection;
+      if (!handshake.isWaitingForBackend) return drop();
+      this.setTimer(CLOSE_TIMEOUT_MS, drop);
+      handshake.giveUpLogin();
+    });
   }
 
   onOpen(): void {

@@ -14,7 +14,7 @@ import { EMPTY_TABLE, type FieldTable, findField } from '../../../proto/amqp091/
 import type { ConnectionStartOk, ConnectionTuneOk, Method } from '../../../proto/amqp091/methods.generated.ts';
 import { plainValue } from '../../../proto/amqp091/plain-table.ts';
 import type { ProtocolVersion } from '../../../proto/amqp091/versions.ts';
-import { Undecided } from '../../access/access.ts';
+import { UNANSWERED_TEXT, Undecided } from '../../access/access.ts';
 import { Refusal } from '../../broker/base/refusal.ts';
 import {
   type AcceptedLogin,
@@ -109,13 +109,29 @@ export class Handshake {
     try {
       if (relay !== null)
         this.forRelay = { relay, startOk, credentials, early: await relay.logIn(context, socket, credentials) };
-      this.login = this.forRelay?.early.login ?? (await this.logIn(credentials));
+      const login = this.forRelay?.early.login ?? (await this.logIn(credentials));
+      if (this.state === 'authenticating') this.tune(login);
     } catch (error) {
-      this.refuse(error);
-      return;
+      if (this.state === 'authenticating') this.refuse(error);
     }
+  }
+
+  get isWaitingForBackend(): boolean {
+    const isWaiting = this.state === 'authenticating' || this.state === 'entering';
+    return isWaiting && this.connection.context.relay.current === null;
+  }
+
+  /** Refuses the client as if its login server had failed. The late answer is ignored. */
+  giveUpLogin(): void {
+    const refusal = new Refusal('unavailable', UNANSWERED_TEXT);
+    if (this.state === 'authenticating') this.tune(refusal);
+    else this.refuse(refusal);
+  }
+
+  private tune(login: AcceptedLogin | Refusal): void {
+    this.login = login;
     this.state = 'tuning';
-    const { channelMax, frameMax, heartbeatSeconds: heartbeat } = context.settings;
+    const { channelMax, frameMax, heartbeatSeconds: heartbeat } = this.connection.settings;
     const limits = this.forRelay?.early.limits ?? { channelMax, frameMax, heartbeat };
     this.connection.sendMethod({ name: 'connection.tune', ...limits });
   }

@@ -99,7 +99,8 @@ export class HttpConnection implements PendingHandshake, UnfinishedOwner {
     try {
       const { authorization } = call.request.headers;
       const target = { vhost, hasLeft: () => this.current !== call };
-      const login = await logIn(this.context, this.transport, authorization, refusedConnection, target);
+      const former = this.client?.identity.vhost === vhost ? this.client.login : undefined;
+      const login = await logIn(this.context, this.transport, authorization, refusedConnection, target, former);
       return await whenDecided(() => this.openClient(call, login, vhost));
     } catch (error) {
       if (this.current === call) this.endClient();

@@ -1,6 +1,7 @@
 /**
  * Checks the credentials of a request with the backends of the node. A connection keeps the result for a few seconds,
- * for requests with the same `Authorization` header. A change of an internal user invalidates the result immediately.
+ * for requests with the same `Authorization` header, and for as long as the login server does not answer. A change of an
+ * internal user invalidates the result immediately.
  */
 
 import { type LoginTarget, UNANSWERED_TEXT } from '../../access/access.ts';
@@ -31,6 +32,7 @@ export function isLoginValid(
 
 /**
  * @param refusalOf creates the answer to wrong credentials
+ * @param former the login of the connection, if it has one
  * @throws HttpRefusal
  */
 export async function logIn(
@@ -39,6 +41,7 @@ export async function logIn(
   authorization: string | undefined,
   refusalOf: (reason: string) => HttpRefusal,
   target?: LoginTarget,
+  former?: Login,
 ): Promise<Login> {
   const credentials = authorization === undefined ? null : parseAuthorization(authorization);
   if (authorization === undefined || credentials === null) {
@@ -46,10 +49,13 @@ export async function logIn(
   }
   const { clock } = node.broker;
   const result = await node.access.authenticate(credentials.name, credentials.password, transport.accessHost, target);
-  if (result.type === 'accepted') {
-    const validMs = Math.min(VALID_MS, result.rights.expiresAtMs - clock.wallMs());
-    return { ...result, authorization, usersVersion, validUntilMs: clock.monotonicMs() + validMs };
-  }
+  const renewed = (login: AcceptedLogin): Login => {
+    const validMs = Math.min(VALID_MS, login.rights.expiresAtMs - clock.wallMs());
+    return { ...login, authorization, usersVersion, validUntilMs: clock.monotonicMs() + validMs };
+  };
+  if (result.type === 'accepted') return renewed(result);
+  const isSame = former?.authorization === authorization && former.usersVersion === usersVersion;
+  if (result.isUnanswered === true && isSame && former.rights.expiresAtMs > clock.wallMs()) return renewed(former);
   const { name: user } = credentials;
   const error = result.reason;
   reportLogin(node, transport, { user, mechanism: 'PLAIN' }, result);

@@ -21,7 +21,6 @@ import {
 import { pairsOf, typed, type Value } from '../../../../proto/amqp10/values.ts';
 import { whenDecided } from '../../../access/access.ts';
 import { amqPlainCredentials, plainCredentials } from '../../../amqp091/connection/sasl.ts';
-import { Refusal } from '../../../broker/base/refusal.ts';
 import {
   type AcceptedLogin,
   type Credentials,
@@ -104,14 +103,15 @@ export class Handshake {
   private async logIn(mechanism: string, response: Buffer): Promise<void> {
     const { context, socket, input } = this.connection;
     const hasLeft = (): boolean => this.connection.isEnded;
+    // A login that is not checked in time gets no outcome. Libraries give up after any, but reconnect after a lost socket.
+    this.layer = 'none';
     try {
       this.login = await logIn(context.node, socket, this.credentials(mechanism, response), { hasLeft });
     } catch (error) {
-      // A login that could not be checked gets no outcome. Libraries give up after any, but reconnect after a lost socket.
-      if (error instanceof Refusal) this.layer = 'none';
-      throw error instanceof LoginRefused ? new Amqp10Error('unauthorized-access', error.message) : error;
+      if (!(error instanceof LoginRefused)) throw error;
+      this.layer = 'sasl';
+      throw new Amqp10Error('unauthorized-access', error.message);
     }
-    this.layer = 'none';
     input.parser.expectsHeader = true;
     this.sendSasl(composite('sasl-outcome', { code: SaslCode.ok }));
   }
