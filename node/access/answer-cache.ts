@@ -45,7 +45,7 @@ interface Answer {
   expiresAtMs: number;
   /** Before this time, the answer is used without a new request, because its renewal has failed. */
   retryAtMs: number;
-  /** True during a renewal for which nobody waits. */
+  /** True during a renewal in the background. */
   isRenewing: boolean;
 }
 

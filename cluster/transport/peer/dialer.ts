@@ -49,7 +49,7 @@ export class PeerDialer {
   ips: readonly string[] = [];
   /** Why the node of this address has no link although it runs, as of the latest attempt. Null if it did not answer. */
   refusal: Refusal | null = null;
-  /** Why there is no link, if the latest answer came from a member of a cluster. It stays while nobody answers. */
+  /** Why there is no link, if the latest answer came from a member of a cluster. A failed dial keeps it. */
   memberRefusal: Refusal | null = null;
   private readonly host: DialerHost;
   /** Null if the host is an IP address. */
@@ -107,7 +107,7 @@ export class PeerDialer {
 
   /**
    * Records what a failed attempt has shown. The other node may not have proved that it knows the cookie.
-   * @param card what it has presented, or null
+   * @param card the identity that the other node has presented, or null
    */
   noteRefusal(refusal: Refusal, card: PeerCard | null): void {
     this.refusal = isLasting(refusal) && (card === null || card.name === this.address.name) ? refusal : null;

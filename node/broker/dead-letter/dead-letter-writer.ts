@@ -98,7 +98,7 @@ export class DeadLetterWriter implements DeadLetterFlow, PublisherSink, Deadline
     else this.give({ letter, targets, message });
   }
 
-  /** Keeps a dead letter until it has a route. @param missing names what it lacks, for operators */
+  /** Keeps a dead letter until it has a route. @param missing describes the missing route, for operators */
   keepUnrouted(dead: DeadMessage, missing: string): void {
     const wasStalled = this.isStalled;
     this.unrouted ??= new UnroutedLetters(this.context, this.node);

@@ -42,7 +42,7 @@ export class DeliveryWindow {
     this.shared = shared;
   }
 
-  /** A window that is closed has checkpoints on their way. @param queuedBytes what waits for the link */
+  /** A closed window has checkpoints in transit. @param queuedBytes the size of the link's send queue */
   isOpen(queuedBytes: number): boolean {
     const bytes = this.unreadBytes;
     const sharedBytes = this.shared.unreadBytes;

@@ -2,7 +2,7 @@
  * Goal: repairing a link needs no DNS, and a node that has moved is still found.
  *
  * Method: node a dials a name with a resolver of the test. Each address of that name is a wire to some node, with the same
- * port on another loopback address. Nobody dials a.
+ * port on another loopback address. No node dials node a.
  */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
