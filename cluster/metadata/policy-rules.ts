@@ -1,5 +1,5 @@
 /**
- * Validates policies: the allowed keys, the check for each value, and RabbitMQ's error messages.
+ * Validates policies: the check for each key of `queue-options.ts`, and RabbitMQ's error messages.
  *
  * In: the definition as JSON. Out: null, or the text that follows "Validation failed". Pure. Every policy is
  * checked here before it is proposed, whichever interface it came from.
@@ -13,7 +13,8 @@ import { compilePattern } from '../../proto/base/pattern.ts';
 import { HIDDEN, hideSecretMembers, isSecretKey } from '../../proto/base/secret-keys.ts';
 import { ageMsOf } from '../../proto/stream/age.ts';
 import { hasFeature, needsFeature, type Tables } from './features.ts';
-import { expectedOf, WORK_KEYS } from './work-keys.ts';
+import { type KeySetBy, keysSetBy, QUEUE_OPTIONS } from './queue-options.ts';
+import { expectedOf, WORK_KEYS, type WorkKeyName } from './work-keys.ts';
 
 type Definition = Readonly<Record<string, unknown>>;
 /** Returns null for a valid value, otherwise the error message. */
@@ -79,79 +80,53 @@ const OVERFLOWS = ['drop-head', 'reject-publish', 'reject-publish-dlx'];
 /** The names of leader locators. RabbitMQ accepts only some of them for each key; here all keys accept all names. */
 const LOCATORS = ['client-local', 'balanced', 'random', 'min-masters', 'least-leaders'];
 
-export const KEYS: PolicyKeys = new Map<string, Check>([
-  ['alternate-exchange', text('alternate exchange name')],
-  ['consumer-disconnected-timeout', notNegative('consumer disconnected timeout')],
-  ['consumer-timeout', notNegative('consumer timeout')],
-  ['dead-letter-exchange', text('dead letter exchange name')],
-  ['dead-letter-routing-key', text('dead letter routing key')],
-  ['dead-letter-strategy', oneOf(['at-most-once', 'at-least-once'], 'is not a valid dead letter strategy')],
-  ['message-ttl', notNegative('message TTL')],
-  ['expires', positive('queue expiry')],
-  ['max-length', length('maximum length')],
-  ['max-length-bytes', length('maximum length in bytes')],
-  ['max-in-memory-length', notNegative('maximum memory in bytes')],
-  ['max-in-memory-bytes', notNegative('maximum memory in bytes')],
-  ['queue-mode', oneOf(['default', 'lazy'], 'is not a valid queue-mode value')],
-  ['queue-version', oneOf([1, 2], 'is not a valid queue-version value')],
-  ['overflow', oneOf(OVERFLOWS, 'is not a valid overflow value')],
-  [
-    'delivery-limit',
-    (value) =>
-      isInteger(value) && value >= -1
-        ? null
-        : `${termOf(value)} is not a valid delivery limit: expected an integer from 0, or -1 for unlimited`,
-  ],
-  ['queue-master-locator', oneOf(LOCATORS, 'invalid queue-master-locator value')],
-  ['queue-leader-locator', oneOf(LOCATORS, 'is not a valid queue leader locator value')],
-  ['initial-cluster-size', notNegative('cluster size')],
-  [
-    'max-age',
-    (value) =>
-      typeof value === 'string' && ageMsOf(value)
-        ? null
-        : `${termOf(value)} is not a valid max age: expected a number above 0 and one of the units Y, M, D, h, m, s`,
-  ],
-  ['stream-max-segment-size-bytes', between(0, 3_000_000_000, 'segment size')],
-  ['stream-filter-size-bytes', between(16, 255, 'filter size')],
-  ['target-group-size', positive('target group size')],
-  ['ha-mode', () => null], // checked together with its parameters, below
-  ['ha-params', () => null],
-  [
-    'ha-sync-mode',
-    (value) =>
-      value === 'manual' || value === 'automatic'
-        ? null
-        : `ha-sync-mode must be "manual" or "automatic", got ${termOf(value)}`,
-  ],
-  ['ha-sync-batch-size', greaterThanZero('ha-sync-batch-size')],
-  ['ha-promote-on-shutdown', syncedOrAlways('ha-promote-on-shutdown')],
-  ['ha-promote-on-failure', syncedOrAlways('ha-promote-on-failure')],
-  ['ha-min-in-sync', greaterThanZero('ha-min-in-sync')],
+const CHECKS: Readonly<Record<Exclude<KeySetBy<'policy'>, WorkKeyName>, Check>> = {
+  'alternate-exchange': text('alternate exchange name'),
+  'consumer-disconnected-timeout': notNegative('consumer disconnected timeout'),
+  'consumer-timeout': notNegative('consumer timeout'),
+  'dead-letter-exchange': text('dead letter exchange name'),
+  'dead-letter-routing-key': text('dead letter routing key'),
+  'dead-letter-strategy': oneOf(['at-most-once', 'at-least-once'], 'is not a valid dead letter strategy'),
+  'message-ttl': notNegative('message TTL'),
+  expires: positive('queue expiry'),
+  'max-length': length('maximum length'),
+  'max-length-bytes': length('maximum length in bytes'),
+  'max-in-memory-length': notNegative('maximum memory in bytes'),
+  'max-in-memory-bytes': notNegative('maximum memory in bytes'),
+  'queue-mode': oneOf(['default', 'lazy'], 'is not a valid queue-mode value'),
+  'queue-version': oneOf([1, 2], 'is not a valid queue-version value'),
+  overflow: oneOf(OVERFLOWS, 'is not a valid overflow value'),
+  'delivery-limit': (value) =>
+    isInteger(value) && value >= -1
+      ? null
+      : `${termOf(value)} is not a valid delivery limit: expected an integer from 0, or -1 for unlimited`,
+  'queue-master-locator': oneOf(LOCATORS, 'invalid queue-master-locator value'),
+  'queue-leader-locator': oneOf(LOCATORS, 'is not a valid queue leader locator value'),
+  'initial-cluster-size': notNegative('cluster size'),
+  'max-age': (value) =>
+    typeof value === 'string' && ageMsOf(value)
+      ? null
+      : `${termOf(value)} is not a valid max age: expected a number above 0 and one of the units Y, M, D, h, m, s`,
+  'stream-max-segment-size-bytes': between(0, 3_000_000_000, 'segment size'),
+  'stream-filter-size-bytes': between(16, 255, 'filter size'),
+  'target-group-size': positive('target group size'),
+  'ha-mode': () => null, // checked together with its parameters, below
+  'ha-params': () => null,
+  'ha-sync-mode': (value) =>
+    value === 'manual' || value === 'automatic'
+      ? null
+      : `ha-sync-mode must be "manual" or "automatic", got ${termOf(value)}`,
+  'ha-sync-batch-size': greaterThanZero('ha-sync-batch-size'),
+  'ha-promote-on-shutdown': syncedOrAlways('ha-promote-on-shutdown'),
+  'ha-promote-on-failure': syncedOrAlways('ha-promote-on-failure'),
+  'ha-min-in-sync': greaterThanZero('ha-min-in-sync'),
+};
+
+const KEYS: PolicyKeys = new Map<string, Check>([
+  ...Object.entries(CHECKS),
   ...[...WORK_KEYS.keys()].map((key) => [key, workKey(key)] as const),
 ]);
-
-/** Keys that operator policies may have: limits, and the placement of replicas. */
-export const OPERATOR_KEYS: ReadonlySet<string> = new Set([
-  'expires',
-  'message-ttl',
-  'max-length',
-  'max-length-bytes',
-  'max-in-memory-length',
-  'max-in-memory-bytes',
-  'delivery-limit',
-  'overflow',
-  'queue-master-locator',
-  'queue-version',
-  'target-group-size',
-  'ha-mode',
-  'ha-params',
-  'ha-sync-mode',
-  ...WORK_KEYS.keys(),
-]);
-
-const STREAM_ONLY_KEYS = ['max-age', 'stream-max-segment-size-bytes', 'stream-filter-size-bytes'];
-const STREAM_KEYS = [...STREAM_ONLY_KEYS, 'max-length-bytes', 'queue-leader-locator', 'initial-cluster-size'];
+const OPERATOR_KEYS: ReadonlySet<string> = new Set(keysSetBy('operator'));
 
 export function isCorePolicyKey(key: string): boolean {
   return KEYS.has(key);
@@ -168,7 +143,9 @@ export function keyAgainstStreams(definition: Definition): string | null {
 
 /** Returns false for a key that only streams use if the queue is not one, and for a key that a stream ignores. */
 export function isKeyForType(key: string, queueType: string): boolean {
-  return queueType === 'stream' ? STREAM_KEYS.includes(key) : !STREAM_ONLY_KEYS.includes(key);
+  const subjects = QUEUE_OPTIONS.get(key)?.of;
+  if (queueType === 'stream') return KEYS.has(key) && subjects?.includes('stream') === true;
+  return subjects?.some((subject) => subject !== 'stream') ?? true;
 }
 
 /** Returns the error message for an invalid policy, or null. Does not check the name and the vhost. */

@@ -7,6 +7,7 @@
 import type { QueueDefinition } from './definitions.ts';
 import { hasFeature, type Tables } from './features.ts';
 import { CLUSTER_KEY } from './keys.ts';
+import type { OptionKey } from './queue-options.ts';
 
 type Values = Readonly<Record<string, unknown>>;
 
@@ -31,24 +32,24 @@ const COUNT = positive('an integer');
 const TIME = positive('whole milliseconds');
 const FLAG: WorkKey = { kind: 'boolean', expected: 'true or false', isValid: (value) => typeof value === 'boolean' };
 
-export const WORK_KEYS: ReadonlyMap<string, WorkKey> = new Map([
-  ['delayed-retry-type', oneOf(['disabled', 'all', 'failed', 'returned'])],
-  ['delayed-retry-min', TIME],
-  ['delayed-retry-max', TIME],
-  ['delayed-retry-backoff', oneOf(['linear', 'exponential'])],
-  ['delayed-retry-rejected', FLAG],
-  [
-    'message-group-by',
-    oneOf(
-      ['routing-key', 'header:NAME', 'correlation-id', 'group-id'],
-      /^(routing-key|header:.{1,255}|correlation-id|group-id)$/,
-    ),
-  ],
-  ['message-group-concurrency', COUNT],
-  ['max-unacked', COUNT],
-  ['delivery-rate', COUNT],
-  ['delivery-rate-period', TIME],
-]);
+const RULES = {
+  'delayed-retry-type': oneOf(['disabled', 'all', 'failed', 'returned']),
+  'delayed-retry-min': TIME,
+  'delayed-retry-max': TIME,
+  'delayed-retry-backoff': oneOf(['linear', 'exponential']),
+  'delayed-retry-rejected': FLAG,
+  'message-group-by': oneOf(
+    ['routing-key', 'header:NAME', 'correlation-id', 'group-id'],
+    /^(routing-key|header:.{1,255}|correlation-id|group-id)$/,
+  ),
+  'message-group-concurrency': COUNT,
+  'max-unacked': COUNT,
+  'delivery-rate': COUNT,
+  'delivery-rate-period': TIME,
+} satisfies Partial<Record<OptionKey, WorkKey>>;
+
+export type WorkKeyName = keyof typeof RULES;
+export const WORK_KEYS: ReadonlyMap<string, WorkKey> = new Map(Object.entries(RULES));
 
 /**
  * Checks the value of `key`, and its combination with the other values. Returns an error text, or null if it is valid.

@@ -4,15 +4,16 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { QUEUE_OPTIONS } from '../../../cluster/metadata/queue-options.ts';
 import { Refusal } from '../../../node/broker/base/refusal.ts';
 import {
   checkQueueArguments,
   checkQueueEquivalent,
   effectiveSettings,
   type QueueTypeName,
-  queueArguments,
   queueTypeOf,
 } from '../../../node/broker/queue/settings/arguments.ts';
+import { whyNeverEffective } from '../../../node/broker/queue/settings/ineffective-settings.ts';
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
 import { definitionOf, tableOf } from '../../support/queues/test-bench.ts';
 
@@ -199,9 +200,8 @@ test('settings out of range count as absent, and a deadline fits into its 48 bit
   assert.equal(expiresMs, null);
 });
 
-test('every argument is declared once', () => {
-  const names = queueArguments.map((rule) => rule.name);
-  assert.equal(new Set(names).size, names.length);
-  const keys = queueArguments.flatMap((rule) => (rule.policyKey === null ? [] : [rule.policyKey]));
-  assert.equal(new Set(keys).size, keys.length);
+test('an option lacks a meaning only if it never has an effect', () => {
+  for (const [key, { meaning }] of QUEUE_OPTIONS) {
+    assert.equal(meaning === null, whyNeverEffective(key, 'all') !== null, key);
+  }
 });

@@ -1,6 +1,6 @@
 /**
- * Declares every queue argument with its policy key, the queue types that support it, and its valid values. Also
- * defines which arguments a redeclaration must repeat.
+ * Checks the queue arguments of `queue-options.ts`, and combines them with the policy. Also defines which arguments a
+ * redeclaration must repeat.
  *
  * In: the arguments of queue.declare and the effective policy.
  * Out: the settings of the queue, or a Refusal with RabbitMQ's exact text (behaviours 68, 71, 80 to 91).
@@ -11,7 +11,8 @@
  */
 
 import type { QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
-import { stricterLimit, WORK_KEYS } from '../../../../cluster/metadata/work-keys.ts';
+import { type KeySetBy, type OptionSubject, QUEUE_OPTIONS } from '../../../../cluster/metadata/queue-options.ts';
+import { stricterLimit, WORK_KEYS, type WorkKeyName } from '../../../../cluster/metadata/work-keys.ts';
 import { type FieldTable, type FieldValue, fieldTypeName, findField } from '../../../../proto/amqp091/field-table.ts';
 import { queueText, resourceText } from '../../../../proto/base/resource-text.ts';
 import { ageMsOf } from '../../../../proto/stream/age.ts';
@@ -96,8 +97,7 @@ export interface QueueArgument {
   readonly name: string;
   /** Key in a policy; null where policies cannot set it. */
   readonly policyKey: string | null;
-  readonly kind: 'number' | 'string' | 'boolean';
-  readonly types: readonly QueueTypeName[];
+  readonly types: readonly OptionSubject[];
   readonly check: Check;
 }
 
@@ -107,55 +107,47 @@ export const RABBIT_TYPE_NAMES: Readonly<Record<QueueTypeName, string>> = {
   quorum: 'rabbit_quorum_queue',
   stream: 'rabbit_stream_queue',
 };
-const BOTH: readonly QueueTypeName[] = ['classic', 'quorum'];
-const CLASSIC: readonly QueueTypeName[] = ['classic'];
-const QUORUM: readonly QueueTypeName[] = ['quorum'];
-const STREAM: readonly QueueTypeName[] = ['stream'];
-const ALL: readonly QueueTypeName[] = [...BOTH, ...STREAM];
 const FILTER_SIZE = 'x-stream-filter-size-bytes';
 /** Maximum message TTL: about 4,400 years, because a message's deadline has 48 bits on disk. */
 const MESSAGE_TTL_MS_MAX = 2 ** 47;
 
-/** `checkWorkArguments` checks these, because imports accept any value, as earlier releases did. */
-const WORK_ARGUMENTS = [...WORK_KEYS].map(([key, { kind }]) => argument(`x-${key}`, key, kind, ALL, anything));
+/** These have checks of their own: `checkWorkArguments`, and the filter size, which other types than streams ignore. */
+type CheckedApart = WorkKeyName | 'stream-filter-size-bytes';
 
 /** In RabbitMQ's order, because the client gets the error for the first invalid argument. */
+const CHECKS: Readonly<Record<Exclude<KeySetBy<'argument'>, CheckedApart>, Check>> = {
+  expires: positive,
+  'message-ttl': notNegative,
+  'dead-letter-exchange': longString,
+  'dead-letter-routing-key': deadLetterRoutingKey,
+  'dead-letter-strategy': deadLetterStrategy,
+  'max-length': notNegative,
+  'max-length-bytes': notNegative,
+  'max-in-memory-length': notNegative,
+  'max-in-memory-bytes': notNegative,
+  'max-priority': priorityRange,
+  overflow: oneOf(['drop-head', 'reject-publish', 'reject-publish-dlx'], 'invalid_overflow'),
+  'queue-mode': queueMode,
+  'queue-version': queueVersion,
+  'single-active-consumer': boolean,
+  'queue-type': queueType,
+  'quorum-initial-group-size': positive,
+  'max-age': maxAge,
+  'stream-max-segment-size-bytes': notNegative,
+  'initial-cluster-size': positive,
+  'queue-leader-locator': oneOf(['client-local', 'balanced', 'random', 'least-leaders'], 'invalid_queue_locator_arg'),
+  'delivery-limit': anything, // not checked, as in RabbitMQ
+  'queue-master-locator': anything,
+  'consumer-timeout': notNegative,
+};
+
+/** Streams accept and ignore these. Imports accept any value, as earlier releases did. */
+const WORK_ARGUMENTS = [...WORK_KEYS.keys()].map(
+  (key): QueueArgument => ({ ...argument(key, anything), types: ['classic', 'quorum', 'stream'] }),
+);
+
 export const queueArguments: readonly QueueArgument[] = [
-  argument('x-expires', 'expires', 'number', BOTH, positive),
-  argument('x-message-ttl', 'message-ttl', 'number', BOTH, notNegative),
-  argument('x-dead-letter-exchange', 'dead-letter-exchange', 'string', BOTH, longString),
-  argument('x-dead-letter-routing-key', 'dead-letter-routing-key', 'string', BOTH, deadLetterRoutingKey),
-  argument('x-dead-letter-strategy', 'dead-letter-strategy', 'string', QUORUM, deadLetterStrategy),
-  argument('x-max-length', 'max-length', 'number', BOTH, notNegative),
-  argument('x-max-length-bytes', 'max-length-bytes', 'number', ALL, notNegative),
-  argument('x-max-in-memory-length', 'max-in-memory-length', 'number', QUORUM, notNegative),
-  argument('x-max-in-memory-bytes', 'max-in-memory-bytes', 'number', QUORUM, notNegative),
-  argument('x-max-priority', null, 'number', CLASSIC, priorityRange),
-  argument(
-    'x-overflow',
-    'overflow',
-    'string',
-    BOTH,
-    oneOf(['drop-head', 'reject-publish', 'reject-publish-dlx'], 'invalid_overflow'),
-  ),
-  argument('x-queue-mode', 'queue-mode', 'string', CLASSIC, queueMode),
-  argument('x-queue-version', 'queue-version', 'number', CLASSIC, queueVersion),
-  argument('x-single-active-consumer', null, 'boolean', BOTH, boolean),
-  argument('x-queue-type', null, 'string', ALL, queueType),
-  argument('x-quorum-initial-group-size', null, 'number', QUORUM, positive),
-  argument('x-max-age', 'max-age', 'string', STREAM, maxAge),
-  argument('x-stream-max-segment-size-bytes', 'stream-max-segment-size-bytes', 'number', STREAM, notNegative),
-  argument('x-initial-cluster-size', null, 'number', STREAM, positive),
-  argument(
-    'x-queue-leader-locator',
-    'queue-leader-locator',
-    'string',
-    ALL, // as in RabbitMQ 4; Spring sets it on its anonymous queues
-    oneOf(['client-local', 'balanced', 'random', 'least-leaders'], 'invalid_queue_locator_arg'),
-  ),
-  argument('x-delivery-limit', 'delivery-limit', 'number', QUORUM, anything), // not checked, as in RabbitMQ
-  argument('x-queue-master-locator', 'queue-master-locator', 'string', CLASSIC, anything),
-  argument('x-consumer-timeout', 'consumer-timeout', 'number', BOTH, notNegative),
+  ...Object.entries(CHECKS).map(([key, check]) => argument(key, check)),
   ...WORK_ARGUMENTS,
 ];
 
@@ -164,22 +156,23 @@ const comparedArguments: Readonly<Record<QueueTypeName, readonly string[]>> = {
   classic: namesFor('classic'),
   stream: namesFor('stream'),
   quorum: [
-    'x-dead-letter-exchange',
-    'x-dead-letter-routing-key',
-    'x-dead-letter-strategy',
-    'x-expires',
-    'x-max-length',
-    'x-max-length-bytes',
-    'x-max-in-memory-length',
-    'x-max-in-memory-bytes',
-    'x-overflow',
-    'x-single-active-consumer',
-    'x-queue-type',
-    'x-quorum-initial-group-size',
-    'x-delivery-limit',
-    'x-message-ttl',
-    'x-queue-leader-locator',
-    'x-consumer-timeout',
+    ...new Set([
+      'x-dead-letter-exchange',
+      'x-dead-letter-routing-key',
+      'x-dead-letter-strategy',
+      'x-expires',
+      'x-max-length',
+      'x-max-length-bytes',
+      'x-max-in-memory-length',
+      'x-max-in-memory-bytes',
+      'x-overflow',
+      'x-single-active-consumer',
+      'x-queue-type',
+      'x-quorum-initial-group-size',
+      'x-delivery-limit',
+      'x-message-ttl',
+      ...namesFor('quorum'),
+    ]),
   ],
 };
 
@@ -347,14 +340,11 @@ export function streamSettings({ arguments: table }: QueueDefinition, policy: Ef
   };
 }
 
-function argument(
-  name: string,
-  policyKey: string | null,
-  kind: QueueArgument['kind'],
-  types: readonly QueueTypeName[],
-  check: Check,
-): QueueArgument {
-  return { name, policyKey, kind, types, check };
+function argument(key: string, check: Check): QueueArgument {
+  const { of, setBy } = QUEUE_OPTIONS.get(key)!;
+  // For the replicas of a stream, `placement.ts` chooses between argument and policy by its own rule.
+  const isCombined = setBy.includes('policy') && key !== 'initial-cluster-size';
+  return { name: `x-${key}`, policyKey: isCombined ? key : null, types: of, check };
 }
 
 function namesFor(type: QueueTypeName): readonly string[] {

@@ -123,8 +123,7 @@ const RULES: readonly Rule[] = [
   },
   {
     keys: ANY,
-    when: ({ key, queue }) =>
-      queue.type !== 'stream' && (key === 'initial-cluster-size' || !isKeyForType(key, queue.type)),
+    when: ({ key, queue }) => queue.type !== 'stream' && !isKeyForType(key, queue.type),
     reason: 'it is for streams',
   },
   { keys: /^target-group-size$/, when: ({ queue }) => queue.type !== 'quorum', reason: 'it is for quorum queues' },

@@ -3,8 +3,8 @@ import { useSignal } from '@preact/signals';
 import { path } from '../../api/client.ts';
 import { ArgumentsField, useArguments } from '../../components/arguments.tsx';
 import { SelectField, TextField, VhostField } from '../../components/form.tsx';
+import { policyPresets } from '../../components/option-presets.ts';
 import { checkIsNew } from './parts.tsx';
-import { policyKeys } from './policy-keys.ts';
 import { type Change, PreviewedForm } from './previewed-change.tsx';
 
 export interface Policy {
@@ -75,7 +75,7 @@ export function PolicyForm({ kind, policy }: { readonly kind: PolicyKind; readon
         <SelectField label="Apply to" value={applyTo} options={subjects} />
         <TextField label="Priority" value={priority} type="number" />
       </div>
-      <ArgumentsField label="Definition" value={settings} presets={policyKeys(applyTo.value, isOperator)} />
+      <ArgumentsField label="Definition" value={settings} presets={policyPresets(applyTo.value, isOperator)} />
     </PreviewedForm>
   );
 }

@@ -4,59 +4,12 @@ import { useSignal } from '@preact/signals';
 import { href, navigate } from '../../address.ts';
 import { api, path } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
-import { ArgumentsField, type Preset, useArguments } from '../../components/arguments.tsx';
+import { ArgumentsField, useArguments } from '../../components/arguments.tsx';
 import { CheckField, Form, SelectField, TextField, VhostField } from '../../components/form.tsx';
+import { argumentPresets } from '../../components/option-presets.ts';
 import { refusalOf } from '../../findings/permissions.ts';
-import { WORK_KEYS } from '../admin/policy-keys.ts';
 import { useRunningNodes } from './replicas.tsx';
 import type { Queue } from './types.ts';
-
-const COMMON_PRESETS: readonly Preset[] = [
-  { name: 'x-message-ttl', type: 'number', label: 'Message TTL', hint: 'milliseconds' },
-  { name: 'x-expires', type: 'number', label: 'Auto expire', hint: 'milliseconds without use' },
-  { name: 'x-max-length', type: 'number', label: 'Max length', hint: 'messages' },
-  { name: 'x-max-length-bytes', type: 'number', label: 'Max length bytes', hint: 'bytes' },
-  { name: 'x-overflow', type: 'string', label: 'Overflow behaviour', hint: 'drop-head or reject-publish' },
-  { name: 'x-dead-letter-exchange', type: 'string', label: 'Dead letter exchange', hint: 'name of an exchange' },
-  { name: 'x-dead-letter-routing-key', type: 'string', label: 'Dead letter routing key' },
-  { name: 'x-single-active-consumer', type: 'boolean', label: 'Single active consumer' },
-  { name: 'x-consumer-timeout', type: 'number', label: 'Consumer timeout', hint: 'milliseconds' },
-  ...WORK_KEYS.map((key) => ({ ...key, name: `x-${key.name}` })),
-];
-
-const LEADER_LOCATOR: Preset = {
-  name: 'x-queue-leader-locator',
-  type: 'string',
-  label: 'Leader locator',
-  hint: 'client-local or balanced',
-};
-
-const PRESETS: Readonly<Record<Queue['type'], readonly Preset[]>> = {
-  classic: [
-    ...COMMON_PRESETS,
-    { name: 'x-max-priority', type: 'number', label: 'Maximum priority', hint: '1 to 255' },
-    { name: 'x-queue-master-locator', type: 'string', label: 'Leader locator', hint: 'client-local or min-masters' },
-  ],
-  quorum: [
-    ...COMMON_PRESETS,
-    { name: 'x-quorum-initial-group-size', type: 'number', label: 'Initial cluster size', hint: 'replicas' },
-    {
-      name: 'x-dead-letter-strategy',
-      type: 'string',
-      label: 'Dead letter strategy',
-      hint: 'at-most-once or at-least-once',
-    },
-    LEADER_LOCATOR,
-  ],
-  stream: [
-    { name: 'x-max-age', type: 'string', label: 'Max age', hint: 'such as 7D or 12h' },
-    { name: 'x-max-length-bytes', type: 'number', label: 'Max length bytes', hint: 'bytes' },
-    { name: 'x-stream-max-segment-size-bytes', type: 'number', label: 'Max segment size', hint: 'bytes' },
-    { name: 'x-stream-filter-size-bytes', type: 'number', label: 'Filter size', hint: '16 to 255 bytes' },
-    { name: 'x-initial-cluster-size', type: 'number', label: 'Initial cluster size', hint: 'replicas' },
-    LEADER_LOCATOR,
-  ],
-};
 
 export function AddQueue() {
   const vhost = useSignal('');
@@ -107,7 +60,7 @@ export function AddQueue() {
           <CheckField label="Auto-delete" value={isAutoDelete} hint="Deleted after its last consumer." />
         </div>
       )}
-      <ArgumentsField label="Arguments" value={table} presets={PRESETS[effectiveType]} />
+      <ArgumentsField label="Arguments" value={table} presets={argumentPresets(effectiveType)} />
     </Form>
   );
 }

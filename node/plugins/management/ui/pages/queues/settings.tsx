@@ -1,19 +1,11 @@
 /** The settings that apply to a queue, each with its source, the values that it overrides, and why it has no effect. */
+import { QUEUE_OPTIONS } from '../../../../../../cluster/metadata/queue-options.ts';
 import { Section } from '../../components/page.tsx';
 import { type Column, Table } from '../../components/table.tsx';
 import { Facts, Pairs } from '../../components/text.tsx';
 import { formatBytes, formatDuration } from '../../format.ts';
 import { PolicyLink } from './labels.tsx';
 import type { QueueDetails, Setting, SourcedValue } from './types.ts';
-
-const DURATIONS = [
-  'message-ttl',
-  'expires',
-  'consumer-timeout',
-  'delayed-retry-min',
-  'delayed-retry-max',
-  'delivery-rate-period',
-];
 
 export function Settings({ queue }: { readonly queue: QueueDetails }) {
   const columns: readonly Column<Setting>[] = [
@@ -73,6 +65,6 @@ function Sources({ vhost, setting }: { readonly vhost: string; readonly setting:
 function valueText(name: string, value: unknown): string {
   if (typeof value !== 'number') return typeof value === 'string' && value !== '' ? value : JSON.stringify(value);
   const exact = value.toLocaleString('en-US');
-  if (DURATIONS.includes(name)) return `${exact} (${formatDuration(value)})`;
+  if (QUEUE_OPTIONS.get(name)?.kind === 'milliseconds') return `${exact} (${formatDuration(value)})`;
   return name.endsWith('-bytes') ? `${exact} (${formatBytes(value)})` : exact;
 }
