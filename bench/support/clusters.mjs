@@ -4,11 +4,12 @@
 import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { findRabbitServer, RabbitNode, WarrenNode } from './broker-node.mjs';
 import { findFreePort, waitUntilServing } from './serving.mjs';
-import { findDescendant } from './workshop.mjs';
+import { findDescendant, isRunning, killPid } from './workshop.mjs';
 
 const startMsMax = 120_000;
 const pollMs = 50;
@@ -26,6 +27,8 @@ class WarrenCluster {
   program = null;
   /** If true, the signals of the terminal do not reach the nodes. */
   isDetached = false;
+  /** If set, it gets each line of the logs instead of standard error. */
+  onLogLine = null;
   #child = null;
   #endedWith = null;
 
@@ -47,11 +50,12 @@ class WarrenCluster {
     const words = ['--nodes', String(this.count), ...place, ...this.settings.flatMap((each) => ['--set', each])];
     const script = join(WarrenNode.checkout, 'deploy/cluster.mjs');
     const child = this.workshop.start(WarrenNode.executable, [script, ...words], {
-      stdio: ['ignore', 'ignore', 'inherit'],
+      stdio: ['ignore', 'ignore', this.onLogLine === null ? 'inherit' : 'pipe'],
       env: { ...process.env, ...this.variables },
       detached: this.isDetached,
     });
     this.#child = child;
+    if (this.onLogLine !== null) createInterface(child.stderr).on('line', (line) => this.onLogLine(line));
     child.ended.then((status) => (this.#endedWith = status));
     await this.#ready();
   }
@@ -65,6 +69,11 @@ class WarrenCluster {
     this.nodes = nodes;
     this.ports = nodes.map(({ ports }) => ports.amqp);
     this.pids = nodes.map(({ pid }) => pid);
+  }
+
+  async stopNode(index, signal) {
+    killPid(this.pids[index], signal);
+    while (isRunning(this.pids[index])) await sleep(pollMs);
   }
 
   /** Restarts the nodes that were killed. Their client ports change. */
@@ -197,17 +206,31 @@ class RabbitCluster {
       ERL_EPMD_PORT: epmdPort,
     };
     this.#environment = env;
+    await this.#launch(this.ports.indexOf(port), env);
+  }
+
+  async #launch(index, env) {
     const child = this.workshop.start(findRabbitServer(), [], { env, stdio: ['ignore', 'ignore', 'inherit'] });
-    this.title = `RabbitMQ ${(await waitUntilServing(port, child, startMsMax)).version}`;
+    this.title = `RabbitMQ ${(await waitUntilServing(this.ports[index], child, startMsMax)).version}`;
     const pid = findDescendant(child.pid, 'beam.smp');
     if (pid === null) throw new Error(`the start script (pid ${child.pid}) has no child process beam.smp`);
     this.workshop.trackPid(pid);
-    this.pids.push(pid);
-    this.#children.push({ child, pid });
+    this.pids[index] = pid;
+    this.#children[index] = { child, pid, env };
+  }
+
+  async stopNode(index, signal) {
+    const { child, pid } = this.#children[index];
+    await this.workshop.stop(child, signal, pid);
+  }
+
+  /** Restarts the nodes that were stopped. */
+  async startAgain() {
+    for (const [index, { pid, env }] of this.#children.entries()) if (!isRunning(pid)) await this.#launch(index, env);
   }
 
   async discard() {
-    for (const { child, pid } of this.#children) await this.workshop.stop(child, 'SIGKILL', pid);
+    for (const { child, pid } of this.#children) if (isRunning(pid)) await this.workshop.stop(child, 'SIGKILL', pid);
     if (this.#nameServer !== null) await this.workshop.stop(this.#nameServer, 'SIGKILL');
     this.workshop.removeFolder(this.folder);
   }

@@ -1,5 +1,5 @@
 // Reads the memory of a process from /proc/PID/status: RSS, and the part of RSS that is not mapped from files
-// (RssAnon), in KiB. The figures are null on other systems than Linux. Also reads the bytes that it has written.
+// (RssAnon), in KiB. The figures are null on other systems than Linux. Also reads its written bytes and processor time.
 import { readFileSync } from 'node:fs';
 
 export function readMemory(pid) {
@@ -34,4 +34,11 @@ export async function withPeakMemory(pid, work) {
 /** Returns the bytes that a running process has written to disks. */
 export function writtenBytesOf(pid) {
   return Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'latin1'))[1]);
+}
+
+/** Returns the processor time of all threads of a running process. The kernel counts it in hundredths of a second. */
+export function cpuSecondsOf(pid) {
+  const text = readFileSync(`/proc/${pid}/stat`, 'latin1');
+  const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
+  return (Number(fields[11]) + Number(fields[12])) / 100;
 }

@@ -135,7 +135,7 @@ function findDescendants(ancestors) {
 }
 
 /** Returns whether a process is running. A zombie has already ended. */
-function isRunning(pid) {
+export function isRunning(pid) {
   const stat = readStat(pid);
   return stat !== null && stat.state !== 'Z';
 }

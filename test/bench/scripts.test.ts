@@ -17,6 +17,7 @@ const runs: Readonly<Record<string, readonly [words: string, result: RegExp]>> =
   'capacity.mjs': [`--nodes 3 --warmup 0 ${once}`, rate],
   'chart.mjs': ['--print', /<\/svg>/],
   'compare.mjs': [`--against . --only C --starts 1 --warmup 0 ${once}`, /\| [+-][\d.]+ % \|/],
+  'crowds.mjs': ['--only storm,restart --keys ecdsa --scales 0.01 --brokers warren', /restart: arrivals \| [1-9]/],
   'everyday.mjs': [`--only W1 ${warren}`, rate],
   'failover.mjs': ['--only killed --rounds 1 --brokers warren', /another node \| [1-9]/],
   'links.mjs': ['--rtt 2 --megabytes 1', /dialer to listener, MB\/s \| [\d.]*[1-9]/],
