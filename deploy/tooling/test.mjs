@@ -178,7 +178,7 @@ function record(file, { passed, failed, skipped }, fileStartedAt, output, ending
 function startProcess(group) {
   const hasAllCases = detailFiles.includes(group[0]) || (!isSample && (isLong || !sampledFiles.includes(group[0])));
   const environment = { ...process.env, NODE_ENV: 'test', WARREN_TEST_LONG: hasAllCases ? '1' : '0' };
-  environment.WARREN_TEST_POISON = '1'; // see proto/base/poison.ts
+  environment.WARREN_TEST_CHECKS = '1'; // see proto/base/invariant.ts
   delete environment.NODE_TEST_CONTEXT;
   // Node.js needs up to 100 ms at every start to read these certificates.
   if (!installingFolders.includes(group[0].split('/')[0])) delete environment.NODE_EXTRA_CA_CERTS;

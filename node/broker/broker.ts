@@ -61,6 +61,7 @@ import { BrokerConnectionRegistry } from './sessions/connection-registry.ts';
 import { EndedConnections } from './sessions/ended-connections.ts';
 import { NO_NODE_LIMITS, type NodeLimits } from './sessions/node-limits.ts';
 import { MetadataQueueOwner } from './sessions/queue-owner.ts';
+import { QueueViolations } from './sessions/queue-violations.ts';
 import { type NewQueuePlacement, type SessionContext, vhostOf } from './sessions/session-context.ts';
 import { UnservedClients, WatchedClient } from './sessions/unserved.ts';
 import { ExchangeQueues } from './stored/exchange-queues.ts';
@@ -125,6 +126,8 @@ export interface BrokerParts {
   readonly wake: (atMonotonicMs: number) => void;
   /** Writes a line to the log. Never called per message. */
   readonly onNote: (text: string) => void;
+  /** Like `onNote`, for a bug. Absent: `onNote`. */
+  readonly onError?: (text: string) => void;
 }
 
 /** Number of rows that `load` processes between two yields: about 10 ms of work. */
@@ -210,7 +213,8 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     });
     const topology = this.topology;
     const ended = new EndedConnections(clock, deadlines, metadata, topology, nodeId);
-    const owner = new MetadataQueueOwner(metadata, ended, parts.onNote, () => this.unserved.recoveredAtMs);
+    const violations = new QueueViolations(parts, this.meters);
+    const owner = new MetadataQueueOwner(metadata, ended, parts.onNote, () => this.unserved.recoveredAtMs, violations);
     this.unserved = new UnservedClients({
       clock,
       nodeId,

@@ -117,6 +117,7 @@ export async function loadBroker(
     random: pooledRandom(randomBytes),
     wake: brokerClock.wake,
     onNote: (text) => log.info(text, inCategory('queue')),
+    onError: (text) => log.error(text, inCategory('queue')),
   });
   for (const _ of broker.load()) await nextTurn();
   const metadataWarnings = new MetadataWarnings(metadata.view, exchangeTypes, node.warnings);

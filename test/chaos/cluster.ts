@@ -2,11 +2,13 @@
  * Nodes as real processes, in a network that can be cut. Each can be started, killed and stopped, and has its
  * own disk. `warrenctl` is available for all of them.
  */
+
 import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { VIOLATION_PREFIX } from '../../proto/base/invariant.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { type Endpoint, type ProtocolPorts, settingsOf } from './protocols/endpoint.ts';
@@ -104,8 +106,10 @@ export class ChaosNode {
     return this.warren?.isRunning === true;
   }
 
-  /** @throws Error with the signal or the exit code if the node has ended */
+  /** @throws Error with the signal or the exit code if the node has ended, or if it has ever violated an invariant */
   checkRunning(): void {
+    const violation = this.log.split('\n').find((line) => line.includes(VIOLATION_PREFIX));
+    if (violation !== undefined) throw new Error(`${this.name}: ${violation}`);
     if (this.isRunning) return;
     throw new Error(`${this.name} ended with ${this.warren?.ending}: ${this.lastWords()}`);
   }

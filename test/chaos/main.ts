@@ -2,7 +2,7 @@
  * Runs a cluster with real faults: `npm run chaos`. `-- --help` lists the options. It uses real processes,
  * disks and sockets, and prints the faults, how long queues paused, and whether anything was lost.
  */
-import '../support/poisoning.ts';
+import '../support/checking.ts';
 import { argument } from '../sim/arguments.ts';
 import type { Book } from './book.ts';
 import { Interrupted } from './interruption.ts';

@@ -9,7 +9,7 @@
  * after each target. The last line has the totals.
  */
 
-import '../support/poisoning.ts';
+import '../support/checking.ts';
 import { parseArgs } from 'node:util';
 import { FuzzFailure, playInput, runTarget } from './core/run.ts';
 import type { Target } from './core/target.ts';

@@ -4,7 +4,7 @@
  *
  * Prints how often each event occurred, and the seed of each life with a failed check.
  */
-import '../support/poisoning.ts';
+import '../support/checking.ts';
 import { argument } from './arguments.ts';
 import {
   absences,

@@ -8,7 +8,7 @@
  * in-sync sets, both answers to a returning replica, a lease that was not held, and at least half of the confirms
  * during some fault. The last line has the totals.
  */
-import '../support/poisoning.ts';
+import '../support/checking.ts';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { createInterface } from 'node:readline';

@@ -127,7 +127,7 @@ test('pure folders use no I/O, clock, randomness, timer, promise or console', ()
     // The control plane of the broker answers with promises; the data plane creates none.
     [/\bnew Promise\b|\bPromise\.(all|race|any)\b/, /^node\/broker\//],
     [/\basync\b|\bawait\b/, /^node\/broker\/(?!queue\/|exchange\/)/],
-    [/\bprocess\./, /^proto\/base\/poison\.ts$/],
+    [/\bprocess\./, /^proto\/base\/invariant\.ts$/],
     [/\brandom(Bytes|UUID|Int|FillSync)\b/, /^$/],
   ];
   check(pure, (file) => {

@@ -39,6 +39,8 @@ export class BrokerMeters {
   observer: MessageObserver | null = null;
   /** Null for the meters of an internal queue. */
   dropLog: DropLog | null = null;
+  /** See `QueueViolations`. */
+  violationCount = 0;
 
   /** Returns the meters that a queue updates. The meters of an internal queue are not reported. */
   ofQueue(queue: QueueDefinition): QueueTypeMeters {

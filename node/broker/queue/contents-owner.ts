@@ -1,4 +1,5 @@
 /** What `Contents` and its parts ask of their queue. */
+import type { CheckedQueue } from '../../../proto/base/invariant.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { ReadyLane } from './lanes/ready-lane.ts';
 import type { Queue } from './queue.ts';
@@ -17,7 +18,7 @@ export interface LogRequest {
   done(slice: LogSlice | null): void;
 }
 
-export interface ContentsOwner extends Queue {
+export interface ContentsOwner extends Queue, CheckedQueue {
   readonly unsettledCount: number;
   /** Schedules `flush` for the end of this turn. */
   wake(): void;

@@ -78,6 +78,8 @@ export interface QueueOwner {
   hasEnded(owner: QueueDefinition['owner']): boolean;
   /** Logs a text for operators. Never call it per message. */
   note(queue: Queue, text: string): void;
+  /** Reports a violation of `queueInvariant`. The queue may be reopened in a later turn. */
+  onViolation(queue: Queue, text: string): void;
 }
 
 export interface ClusterFacts {

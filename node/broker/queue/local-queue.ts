@@ -149,6 +149,10 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     return this.capacity.value;
   }
 
+  onViolation(text: string): void {
+    this.context.owner.onViolation(this, text);
+  }
+
   // Topology
 
   start(): void {

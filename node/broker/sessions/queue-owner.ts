@@ -12,12 +12,14 @@ import { resourceText } from '../../../proto/base/resource-text.ts';
 import type { QueueOwner } from '../queue/context.ts';
 import type { Queue } from '../queue/queue.ts';
 import type { EndedConnections } from './ended-connections.ts';
+import type { QueueViolations } from './queue-violations.ts';
 
 export class MetadataQueueOwner implements QueueOwner {
   private readonly metadata: MetadataClient;
   private readonly ended: EndedConnections;
   private readonly onNote: (text: string) => void;
   private readonly recoveredAtMs: () => number;
+  private readonly violations: QueueViolations;
   /** The number of unanswered deletions, by the id of the queue. */
   private readonly deleting = new Map<number, number>();
 
@@ -26,11 +28,13 @@ export class MetadataQueueOwner implements QueueOwner {
     ended: EndedConnections,
     onNote: (text: string) => void,
     recoveredAtMs: () => number,
+    violations: QueueViolations,
   ) {
     this.metadata = metadata;
     this.ended = ended;
     this.onNote = onNote;
     this.recoveredAtMs = recoveredAtMs;
+    this.violations = violations;
   }
 
   keptUntilMs({ definition }: Queue): number {
@@ -59,6 +63,10 @@ export class MetadataQueueOwner implements QueueOwner {
   note(queue: Queue, text: string): void {
     const { name, vhost } = queue.definition;
     this.onNote(`${resourceText('queue', name, vhost)}: ${text}`);
+  }
+
+  onViolation(queue: Queue, text: string): void {
+    this.violations.add(queue.definition, text);
   }
 
   private async delete(

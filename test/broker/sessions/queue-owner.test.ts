@@ -5,6 +5,7 @@ import type { Command } from '../../../cluster/metadata/commands.ts';
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import type { EndedConnections } from '../../../node/broker/sessions/ended-connections.ts';
 import { MetadataQueueOwner } from '../../../node/broker/sessions/queue-owner.ts';
+import type { QueueViolations } from '../../../node/broker/sessions/queue-violations.ts';
 import { putVhost, queue, registerNode } from '../../cluster/builders.ts';
 import { FakeQueue } from '../support/fake-queue.ts';
 import { FakeMetadata } from '../support/world.ts';
@@ -33,6 +34,7 @@ for (const [claim, reason, unseen, failure] of [
       {} as EndedConnections,
       () => {},
       () => 0,
+      {} as QueueViolations,
     );
     assert.equal(await new Promise((resolve) => owner.requestDelete(led, reason, resolve)), failure);
     assert.equal(stored() === null, failure === null);

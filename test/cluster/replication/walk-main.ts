@@ -4,6 +4,7 @@
  *
  * The exit code is 1 if a walk has failed, which is the expected result with --broken.
  */
+import '../../support/checking.ts';
 import { parseArgs } from 'node:util';
 import { type RuleName, ruleNames } from './model/rules.ts';
 import { configurations, type Failure, walk } from './model/walks.ts';

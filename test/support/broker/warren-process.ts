@@ -3,12 +3,14 @@
  * directory, and its ready file provides the ports. To mark commits, or to use the tests' own build, it runs the same
  * `main` from the built test files.
  */
+import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, openSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { VIOLATION_PREFIX } from '../../../proto/base/invariant.ts';
 import type { BrokerAddress } from '../raw-client/connection.ts';
 import { packageRoot } from './package-root.ts';
 import { type Ready, readyOf } from './ready-file.ts';
@@ -58,6 +60,8 @@ export class WarrenProcess {
         this.said = (this.said + String(chunk)).slice(-OUTPUT_CHARACTERS_MAX);
       });
     }
+    // Fails the running test, even if it expects the node to end or does not use it any more.
+    child.once('close', () => assert.ok(!this.said.includes(VIOLATION_PREFIX), this.said));
   }
 
   get address(): BrokerAddress {

@@ -27,6 +27,7 @@ import type { EffectivePolicy } from '../../../node/broker/queue/settings/argume
 import { ReadBudget, type StreamContext } from '../../../node/broker/stream/read-budget.ts';
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
+import { InvariantViolation } from '../../../proto/base/invariant.ts';
 import { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import { joinedMessage, type Message } from '../../../proto/entry/message.ts';
@@ -151,6 +152,10 @@ export class FakeOwner implements QueueOwner {
 
   note(_queue: Queue, text: string): void {
     this.notes.push(text);
+  }
+
+  onViolation(_queue: Queue, text: string): void {
+    throw new InvariantViolation(text);
   }
 }
 

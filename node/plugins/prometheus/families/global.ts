@@ -32,6 +32,7 @@ export function globalMetrics({ broker, config }: MetricSources, totals: Totals)
     gauge('warren_amqp10_links', 'Attached links of AMQP 1.0', links),
     gauge('warren_throttled_publishers', 'Connections paused by flow control or by an alarm', throttled),
     gauge('warren_unavailable_queues', 'Queues without a reachable leader', totals.unavailableQueueCount),
+    counter('warren_invariant_violations_total', 'Failed internal checks of queues', broker.meters.violationCount),
     ...publishMetrics(broker.meters, totals),
     ...deliveryMetrics(broker.meters, totals, config.values.sessionQueueType),
     ...DEATH_REASONS.map((reason) => deathMetric(broker.meters, reason)),
