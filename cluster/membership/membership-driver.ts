@@ -174,7 +174,7 @@ export class MembershipDriver implements PeerListener, FrameHandler {
       if (request.operation !== 'remove' && request.nodeId !== nodeId) {
         throw new RangeError(`node ${nodeId} may not request '${request.operation}' for node ${request.nodeId}`);
       }
-      this.take(request, (outcome, text) => {
+      this.onRequest(request, (outcome, text) => {
         const answer = MemberAnswerFrame.encode({ number: request.number, outcome, text });
         this.network.send(nodeId, link, PeerChannel.control, answer);
       });
@@ -200,7 +200,7 @@ export class MembershipDriver implements PeerListener, FrameHandler {
     const request: MemberRequestFrame = { number, isRepetition, operation, nodeId, name, kind };
     asking.isRepetition = true;
     if (this.driver.isController) {
-      this.take(request, (outcome, text) => this.onAnswer(number, outcome, text));
+      this.onRequest(request, (outcome, text) => this.onAnswer(number, outcome, text));
       return;
     }
     const whom = this.whomToAsk(asking);
@@ -237,7 +237,7 @@ export class MembershipDriver implements PeerListener, FrameHandler {
   }
 
   /** Handles a request. If this node is not the controller, it answers with the controller's id. */
-  private take(request: MemberRequestFrame, answer: (outcome: MemberOutcome, text: string) => void): void {
+  private onRequest(request: MemberRequestFrame, answer: (outcome: MemberOutcome, text: string) => void): void {
     if (!this.driver.isController) {
       answer('elsewhere', this.driver.status?.leader ?? '');
       return;

@@ -162,7 +162,7 @@ export class LeaderMoves implements FrameHandler {
       else list.push(move);
     }
     for (const [nodeId, list] of byNode) {
-      if (nodeId === node.nodeId) this.take(list);
+      if (nodeId === node.nodeId) this.onRequest(list);
       else network.send(nodeId, network.linkOf(nodeId), PeerChannel.bulk, LeaderMovesFrame.encode({ moves: list }));
     }
   }
@@ -175,10 +175,10 @@ export class LeaderMoves implements FrameHandler {
       return copy?.queue.leader === nodeId && to === self ? [{ copy, to }] : [];
     });
     this.propose(offered);
-    this.take(moves.filter(({ to }) => to !== self));
+    this.onRequest(moves.filter(({ to }) => to !== self));
   }
 
-  private take(moves: readonly LeaderMove[]): void {
+  private onRequest(moves: readonly LeaderMove[]): void {
     if (this.isStopping) return;
     const queues: Going[] = [];
     for (const { queueId, to } of moves) {

@@ -57,17 +57,17 @@ export class LocalCopies {
     for (const { id, vhost, name } of this.unopened.splice(0, countMax)) {
       const queue = view.get('queues', rowKey(vhost, name)); // the queue may have changed since
       if (queue !== null && queue.id === id && !this.copies.has(id) && this.isHere(queue)) {
-        this.take(queue, appliedIndex);
+        this.assign(queue, appliedIndex);
       }
     }
   }
 
   /** Applies the declaration or change of a queue. */
   onQueue(before: QueueDefinition | null, after: QueueDefinition, index: number): void {
-    const wasAlone = before?.id === after.id && before.replication === null && before.leader === this.host.nodeId;
+    const hadNoRoster = before?.id === after.id && before.replication === null && before.leader === this.host.nodeId;
     if (!this.isHere(after)) this.drop(after.id);
-    else if (wasAlone) this.adopt(after);
-    else this.take(after, index);
+    else if (hadNoRoster) this.adopt(after);
+    else this.assign(after, index);
   }
 
   /** Deletes this node's replica of a queue, if there is one. */
@@ -114,7 +114,7 @@ export class LocalCopies {
     return isReplicated(queue) && assignmentOf(queue, this.host.nodeId) !== null;
   }
 
-  private take(queue: ReplicatedDefinition, index: number): void {
+  private assign(queue: ReplicatedDefinition, index: number): void {
     if (this.adopting.has(queue.id)) return;
     const assignment = assignmentOf(queue, this.host.nodeId)!;
     let copy = this.copies.get(queue.id);

@@ -125,15 +125,15 @@ export class Promotions implements FrameHandler {
   }
 
   private send(rows: readonly ReplicaReportRow[]): void {
-    if (this.options.metadata.isController) this.take(this.options.node.nodeId, rows);
+    if (this.options.metadata.isController) this.onReports(this.options.node.nodeId, rows);
     else this.broadcast(ReplicaReportsFrame.encode({ rows }));
   }
 
   onFrame(nodeId: string, _link: number, frame: Uint8Array): void {
-    this.take(nodeId, ReplicaReportsFrame.decode(frame).rows);
+    this.onReports(nodeId, ReplicaReportsFrame.decode(frame).rows);
   }
 
-  private take(nodeId: string, rows: readonly ReplicaReportRow[]): void {
+  private onReports(nodeId: string, rows: readonly ReplicaReportRow[]): void {
     for (const row of rows) {
       const vacancy = this.vacancies.get(row.queueId);
       if (vacancy?.epoch === row.epoch) vacancy.reports.set(nodeId, { ...row, nodeId });

@@ -70,7 +70,7 @@ const UNCOMMITTED_PART_BYTES_MAX = 4 * 1024 * 1024;
 const SETTLING_MAX = 2 * OPERATION_PAIRS_MAX;
 
 /**
- * The interval between the settles of a lone leader, as a share of the time for which it has been alone. Uncommitted
+ * The interval between the settles of a lone leader, as a share of the time for which it has been lone. Uncommitted
  * operations stay in memory, and a year has fewer than 2,000 such intervals.
  */
 const LONE_SETTLES_SHARE = 0.01;
@@ -136,8 +136,8 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   private agedAtMs = Number.NEGATIVE_INFINITY;
   /** Messages that clients held when this leader began. They stay with their holders and do not count as ready. */
   private claimed = new PositionSet();
-  /** See `writeAlone`. */
-  private aloneSinceMs = 0;
+  /** See `writeWhileLone`. */
+  private loneSinceMs = 0;
   private settlesDueAtMs = 0;
   private isEnded = false;
 
@@ -194,14 +194,14 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
    */
   mayHandOut(bodyBytes: number, isPersistent = true): boolean {
     // No commit makes a transient message safer if there are no followers.
-    const isSafe = this.isFlowing || this.deliveryBound.isLone || (!isPersistent && this.leader.isAlone);
+    const isSafe = this.isFlowing || this.deliveryBound.isLone || (!isPersistent && this.leader.isSole);
     return isSafe && this.sliced.length === 0 && !hasParts(bodyBytes);
   }
 
   deferTransient(item: QueuedMessage): boolean {
     const { deferred } = this;
     const isFree = deferred.length === 0 || (deferred.isTransient && deferred.bytes <= DEFERRING_BYTES_MAX);
-    if (!isFree || !this.leader.isAlone) return false;
+    if (!isFree || !this.leader.isSole) return false;
     const { publisherId, sequence } = item.message!;
     deferred.add({ item, publisherId, sequence });
     this.turn.markDirty(this);
@@ -222,8 +222,8 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   /** Appends the transient messages that no consumer has taken in time. */
   advance(nowMs: number): void {
     this.deliveryBound.advance(nowMs);
-    if (this.deliveryBound.isLoneRequested) this.writeAlone(nowMs);
-    else this.aloneSinceMs = this.settlesDueAtMs = nowMs;
+    if (this.deliveryBound.isLoneRequested) this.writeWhileLone(nowMs);
+    else this.loneSinceMs = this.settlesDueAtMs = nowMs;
     if (!this.hasDeferredTransient || nowMs < this.agedAtMs + TRANSIENT_DEFERRAL_MS) return;
     const { settledAt } = this;
     const hasSettles = this.settling.length > 0;
@@ -238,13 +238,13 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
    * Appends what would otherwise wait for a commit: the next parts of large messages, which hold up all other operations,
    * and settles, which a crash of this node would lose (rule 64).
    */
-  private writeAlone(nowMs: number): void {
+  private writeWhileLone(nowMs: number): void {
     if (this.isEnded) return;
     if (this.sliced.length > 0) {
       if (this.leader.replica.stored >= this.lastPartAt) this.uncommittedPartBytes = 0;
       this.turn.markDirty(this);
     } else if (nowMs >= this.settlesDueAtMs && this.deferred.length === 0 && this.settling.length > 0) {
-      this.settlesDueAtMs = nowMs + (nowMs - this.aloneSinceMs) * LONE_SETTLES_SHARE;
+      this.settlesDueAtMs = nowMs + (nowMs - this.loneSinceMs) * LONE_SETTLES_SHARE;
       this.appendSettles();
       this.turn.markDirty(this);
     }
@@ -257,7 +257,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     this.awaitCommit(item);
     const { publisherId, sequence } = item.message!;
     const isNext = this.sliced.length === 0 && !hasParts(item.bodyBytes);
-    if (isNext && item.isPersistent && this.leader.isWritingAlone && this.uncommittedBytes <= DEFERRING_BYTES_MAX) {
+    if (isNext && item.isPersistent && this.leader.isSoleAndWriting && this.uncommittedBytes <= DEFERRING_BYTES_MAX) {
       this.deferred.add({ item, publisherId, sequence });
       return;
     }
@@ -435,22 +435,59 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     this.turn.markDirty(this);
   }
 
+  /**
+   * Moves the work of this turn into the leader's log, in two steps: first the unwritten messages, then the unsent
+   * operations.
+   *
+   * The order is fixed. An unwritten message has its position already, and may have been delivered with it. Any other
+   * operation would take that position. So the second step runs only if the first one has left nothing.
+   *
+   * Each step may put its work off, because a write costs a sync, and a message that is settled meanwhile needs none.
+   * Nothing is forgotten that way: `onCommitted` and `advance` request another flush, and a batch calls `appendUnsent`.
+   */
   flush(): void {
     if (this.isEnded) return;
     const isUrgent = this.isBarrierUrgent || this.purging.length > 0 || this.settling.length > SETTLING_MAX;
-    const isSyncDue = this.isSettlingPersistent || this.returns?.isPersistent === true || this.deliveryBound.isUnsent;
-    if (this.hasDeferredTransient && !isUrgent && !isSyncDue) {
-      this.deferred.trim();
-      if (this.settling.length === 0) this.placeBarriers(); // a restart loses the deferred messages in any case
-      this.leader.wake(); // so that `advance` is called
+    if (this.hasDeferredTransient && !isUrgent && !this.hasUnsentForDisk) {
+      this.keepDeferringTransient();
       return;
     }
-    if (this.hasDeferredTransient || !this.leader.isWritingAlone) this.endDeferring();
+    this.flushUnwritten();
+    if (!this.hasUnwrittenMessages) this.flushUnsent(isUrgent);
+  }
+
+  /** True if an unsent operation must survive a restart. It cannot wait behind transient messages. */
+  private get hasUnsentForDisk(): boolean {
+    return this.isSettlingPersistent || this.returns?.isPersistent === true || this.deliveryBound.isUnsent;
+  }
+
+  private get hasUnwrittenMessages(): boolean {
+    return this.sliced.length > 0 || this.deferred.length > 0;
+  }
+
+  /** Leaves the transient messages to their consumers, until `advance` finds them too old. */
+  private keepDeferringTransient(): void {
+    this.deferred.trim();
+    if (this.settling.length === 0) this.placeBarriers(); // a restart loses the deferred messages in any case
+    this.leader.wake(); // so that `advance` is called
+  }
+
+  /**
+   * Appends the unwritten messages, except those that wait for a running commit: persistent ones of a sole replica, and
+   * the parts of large bodies beyond their limit.
+   */
+  private flushUnwritten(): void {
+    if (this.hasDeferredTransient || !this.leader.isSoleAndWriting) this.endDeferring();
     this.appendSlices();
-    // The next positions belong to these messages, so no other operation can be appended yet.
-    if (this.sliced.length > 0 || this.deferred.length > 0) return;
-    // A single replica does not write a message whose settle is in the log already.
-    const mayPiggyback = this.hasUnsent && !isUrgent && !this.hasPublished && !this.leader.isAlone;
+  }
+
+  /**
+   * Appends the bound and the other unsent operations. Settles and requeues piggyback on a later batch instead, unless a
+   * client waits, or the messages of this turn cause a batch in any case. Those of a sole replica never wait, because it
+   * does not write a message whose settle is in the log already.
+   */
+  private flushUnsent(isUrgent: boolean): void {
+    const mayPiggyback = this.hasUnsent && !isUrgent && !this.hasPublished && !this.leader.isSole;
     this.hasPublished = false;
     this.isBarrierUrgent = false;
     this.deliveryBound.append();
@@ -464,8 +501,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
    * a time.
    */
   get hasSettlesToSend(): boolean {
-    const hasUnwritten = this.sliced.length > 0 || this.deferred.length > 0;
-    return this.hasUnsent && this.settledAt <= this.leader.watermark && !hasUnwritten && !this.isEnded;
+    return this.hasUnsent && this.settledAt <= this.leader.watermark && !this.hasUnwrittenMessages && !this.isEnded;
   }
 
   appendUnsent(): void {
@@ -516,8 +552,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     }
     this.returns?.onCommitted(watermark);
     if (watermark >= this.lastPartAt) this.uncommittedPartBytes = 0;
-    if (this.sliced.length > 0 || this.deferred.length > 0 || this.hasUnsent || this.purging.length > 0)
-      this.turn.markDirty(this);
+    if (this.hasUnwrittenMessages || this.hasUnsent || this.purging.length > 0) this.turn.markDirty(this);
     this.deliveryBound.onCommitted(watermark);
     this.listener?.onStored(watermark);
     this.barriers.tell(this.leader.watermark);

@@ -68,15 +68,15 @@ export class SyncOrders implements FrameHandler {
   }
 
   give(order: SyncOrder): void {
-    this.take(order);
+    this.apply(order);
     this.broadcast(SyncOrderFrame.encode(order));
   }
 
   onFrame(_nodeId: string, _link: number, frame: Uint8Array): void {
-    this.take(SyncOrderFrame.decode(frame));
+    this.apply(SyncOrderFrame.decode(frame));
   }
 
-  private take({ queueId, isWanted }: SyncOrder): void {
+  private apply({ queueId, isWanted }: SyncOrder): void {
     if (isWanted) this.cancelled.delete(queueId);
     else this.cancelled.add(queueId);
     this.copies.get(queueId)?.follower?.setFetching(isWanted);

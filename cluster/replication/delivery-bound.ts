@@ -29,7 +29,7 @@ export interface BoundUser {
   /** True while a consumer, a basic.get or a dead letter waits for a commit. */
   readonly isWaitingForCommit: boolean;
   /** Called regularly while a lone bound applies, with the stored position of this node. */
-  onStoredAlone(position: number): void;
+  onStoredWhileLone(position: number): void;
   /** Called when more may be allowed than before. */
   onMoreAllowed(): void;
   /** Called before the log ends. This is the last chance to lower the bound. */
@@ -109,7 +109,7 @@ export class DeliveryBound {
    */
   renew(): void {
     if (this.isPair && !this.leader.inheritance.isPairHandedOver) this.want(this.inherited); // the same holds for the flag
-    if (!this.inherited.isOpen || this.leader.epoch === 1 || this.leader.isAlone) return;
+    if (!this.inherited.isOpen || this.leader.epoch === 1 || this.leader.isSole) return;
     this.committed = new Bound(false, false);
     this.want(this.inherited);
     this.leader.hurry();
@@ -275,7 +275,7 @@ export class DeliveryBound {
       this.onCommitted(leader.loneAt);
     }
     if (this.lone !== 'on') return;
-    user?.onStoredAlone(leader.replica.stored);
+    user?.onStoredWhileLone(leader.replica.stored);
     if (leader.watermark < leader.loneAt || nowMs - this.stalledAtMs < RECOVERY_MS) return;
     this.lone = 'off';
     user?.onMoreAllowed();

@@ -163,13 +163,13 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
   }
 
   /** True if this is the only replica and no other can ever lead. Everything on this disk is then committed. */
-  get isAlone(): boolean {
+  get isSole(): boolean {
     return this.role.replicas.length === 1 && !this.role.isUncleanAllowed && !this.role.isShort;
   }
 
-  /** True while a database commit is running and there are no followers. New operations would only wait for its end. */
-  get isWritingAlone(): boolean {
-    return this.replica.applied > this.replica.watermark && this.isAlone;
+  /** True while a database commit of a sole replica is running. New operations would only wait for its end. */
+  get isSoleAndWriting(): boolean {
+    return this.replica.applied > this.replica.watermark && this.isSole;
   }
 
   /** Returns whether new operations will probably be committed soon (rule 8). */
@@ -247,7 +247,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
 
   /** Returns memory for an entry that `publish` then need not copy. `publish` must be the next call. */
   entryRoom(bytes: number): Buffer {
-    return this.isAlone ? Buffer.allocUnsafe(bytes) : this.batch.entryRoom(bytes);
+    return this.isSole ? Buffer.allocUnsafe(bytes) : this.batch.entryRoom(bytes);
   }
 
   /**
@@ -258,7 +258,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     const position = this.nextPosition;
     invariant(entry.length <= OPERATION_BYTES_MAX, 'a body that is too large for an operation has parts');
     this.lastPublish = position;
-    this.take(Operation.publish(this.epoch, position, isPersistent, publisherId, sequence, entry));
+    this.appendOperation(Operation.publish(this.epoch, position, isPersistent, publisherId, sequence, entry));
     return position;
   }
 
@@ -298,22 +298,22 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
 
   /** Leaves positions unused. It must follow an operation of this epoch. */
   skip(count: number): void {
-    if (this.isAlone && this.replica.skip(count)) return;
+    if (this.isSole && this.replica.skip(count)) return;
     for (let i = 0; i < count; i++) this.settle(false, []);
   }
 
   private append(kind: OperationKind, isPersistent: boolean, numbers: readonly number[]): number {
     const position = this.nextPosition;
     invariant(numbers.length <= 2 * OPERATION_PAIRS_MAX, 'whoever has more appends another operation');
-    this.take(Operation.of(kind, this.epoch, position, isPersistent, numbers));
+    this.appendOperation(Operation.of(kind, this.epoch, position, isPersistent, numbers));
     return position;
   }
 
-  private take(operation: Operation): void {
+  private appendOperation(operation: Operation): void {
     invariant(!this.isStopped, 'a leader that was deposed takes nothing');
     this.output.wake();
     this.replica.append(operation, false);
-    if (this.isAlone) {
+    if (this.isSole) {
       this.replica.tail.reset(operation.position + 1); // no follower needs the operation
       return;
     }
@@ -589,7 +589,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
   private advanceWatermark(): void {
     const { replica } = this;
     const { required } = this.set;
-    // A short set commits only what the leader has appended alone, because joins wait for that (rule 11).
+    // A short set commits only what the leader has appended as the sole replica, because joins wait for that (rule 11).
     let watermark = this.role.isShort ? Math.min(replica.stored, replica.tail.first - 1) : replica.stored;
     for (let i = 0; i < required.length; i++) {
       const stored = this.followers.get(required[i]!)?.stored ?? UNKNOWN;

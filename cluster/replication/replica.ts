@@ -50,8 +50,8 @@ export const COMMITTED_EPOCHS_MAX = 256;
 /** The current role of the replica, which receives the results of the store. */
 export interface ReplicaOwner {
   /** True if this node leads and there is no other replica, so that everything on its disk is committed. */
-  readonly isAlone: boolean;
-  /** False if the queue has no other replica at present, even if it is not `isAlone`. */
+  readonly isSole: boolean;
+  /** False if the queue has no other replica at present, even if it is not `isSole`. */
   readonly isShared: boolean;
   onStored(position: number): void;
   onRead(first: number, last: number, entries: readonly StoredEntry[]): void;
@@ -221,7 +221,7 @@ export class Replica implements ReplicaLogListener {
    * they are applied now. Messages that are already settled are then never written, and neither are their settles.
    */
   onWriting(): void {
-    if (this.owner?.isAlone === true) this.applyUpTo(this.last);
+    if (this.owner?.isSole === true) this.applyUpTo(this.last);
   }
 
   private applyUpTo(position: number): void {

@@ -313,7 +313,7 @@ export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
         return;
       default: {
         const line = this.lineOf(via, from, link);
-        if (line !== null) this.take(line, message, rest);
+        if (line !== null) this.onStep(line, message, rest);
       }
     }
   }
@@ -360,7 +360,7 @@ export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
     return this.takeUp(peer, via, link);
   }
 
-  private take(line: Line, { step, channel }: RelayedFrame, rest: Buffer): void {
+  private onStep(line: Line, { step, channel }: RelayedFrame, rest: Buffer): void {
     try {
       if (step === 'taken') this.onTaken(line, readTakenBytes(rest));
       else if (step === 'frame') this.onRelayedFrame(line, channel, rest);

@@ -128,7 +128,7 @@ export class DeadLetterWriter implements DeadLetterFlow, PublisherSink, Deadline
   onBlocked(): void {}
 
   advance(): void {
-    this.node.runAlone(() => this.retryRefused());
+    this.node.runExclusively(() => this.retryRefused());
     this.tellRoom();
     if (this.waitingSource !== null) this.planRetry();
   }

@@ -108,10 +108,10 @@ export class DeadLetterPublisher implements DeadLetters, DeadLetterNode {
 
   route(dead: DeadMessage): void {
     this.line.push(dead);
-    if (!this.isWorking) this.runAlone(null);
+    if (!this.isWorking) this.runExclusively(null);
   }
 
-  runAlone(work: (() => void) | null): void {
+  runExclusively(work: (() => void) | null): void {
     this.isWorking = true;
     work?.();
     for (let dead = this.line.shift(); dead !== null; dead = this.line.shift()) {

@@ -48,7 +48,7 @@ export interface DeadLetterNode {
   settingsOf(queue: Queue): QueueSettings | null;
   route(dead: DeadMessage): void;
   /** Runs `work`. The dead letters that it causes follow afterwards, so that no write is nested in another. */
-  runAlone(work: () => void): void;
+  runExclusively(work: () => void): void;
 }
 
 export class UnroutedLetters implements DeadlineItem {
@@ -91,7 +91,7 @@ export class UnroutedLetters implements DeadlineItem {
       this.leftInRound = this.letters.length;
       this.last = this.stateFor(first.queue, nowMs);
     }
-    this.node.runAlone(() => this.routeSlice());
+    this.node.runExclusively(() => this.routeSlice());
     if (this.letters.length === 0) this.last = null;
     else this.context.deadlines.set(this, nowMs + (this.leftInRound > 0 ? SLICE_PAUSE_MS : RETRY_MS));
   }

@@ -271,7 +271,7 @@ export class BoundPlanner implements BoundUser {
     this.queue.wake();
   }
 
-  onStoredAlone(position: number): void {
+  onStoredWhileLone(position: number): void {
     const { contents, waiters } = this.queue;
     contents.releaseUncommitted(position);
     if (contents.isAllReady || contents.lanes.count > 0) waiters.answerQuestions();

@@ -199,7 +199,7 @@ export interface QueueReplySink {
   /** For `get`, see `ConsumerSink`. */
   readonly settlesOnArrival?: boolean;
   /** True if the caller has lost its link and will ask again. Its waiting requests are then dropped. */
-  readonly isAway?: boolean;
+  readonly hasLostLink?: boolean;
   /** True if no client waits for the answer. A barrier then does not end the delay of a replicated commit. */
   readonly allowsDelay?: boolean;
   onQueueReply(queue: Queue, token: number, reply: QueueReply): void;

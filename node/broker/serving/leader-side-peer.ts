@@ -175,7 +175,7 @@ export class LeaderSidePeer implements QueueRequestHandler, HoldingNode, Publish
   }
 
   private endAsker(): void {
-    this.asker.isAway = true;
+    this.asker.hasLostLink = true;
     this.asker = new LinkAsker(this);
   }
 
@@ -434,9 +434,9 @@ export class LeaderSidePeer implements QueueRequestHandler, HoldingNode, Publish
       this.leading(queueId)?.onResumed(this.nodeId);
       return;
     }
-    const isAlone = (id: number): boolean => this.leading(id) === null;
-    this.holders.resume([...this.holders.all()].filter((holder) => isAlone(holder.queue.id)));
-    for (const [id, publisher] of this.publishers) if (isAlone(id)) publisher.onResumed();
+    const hasNoRoster = (id: number): boolean => this.leading(id) === null;
+    this.holders.resume([...this.holders.all()].filter((holder) => hasNoRoster(holder.queue.id)));
+    for (const [id, publisher] of this.publishers) if (hasNoRoster(id)) publisher.onResumed();
   }
 
   /**
@@ -498,7 +498,7 @@ export class LeaderSidePeer implements QueueRequestHandler, HoldingNode, Publish
  * remove newer messages.
  */
 class LinkAsker implements QueueReplySink {
-  isAway = false;
+  hasLostLink = false;
   private readonly peer: LeaderSidePeer;
 
   constructor(peer: LeaderSidePeer) {
@@ -506,6 +506,6 @@ class LinkAsker implements QueueReplySink {
   }
 
   onQueueReply(queue: Queue, request: number, reply: QueueReply): void {
-    if (!this.isAway) this.peer.reply(queue.id, request, reply);
+    if (!this.hasLostLink) this.peer.reply(queue.id, request, reply);
   }
 }

@@ -10,22 +10,13 @@ import type { SegmentStore } from '../../../storage/segments/segment-store.ts';
 /** What a stream needs from a LeaderLog. */
 export type LogWriter = Pick<
   LeaderLog,
-  | 'replica'
-  | 'epoch'
-  | 'isAlone'
-  | 'nextPosition'
-  | 'watermark'
-  | 'admit'
-  | 'entryRoom'
-  | 'publish'
-  | 'settle'
-  | 'hurry'
+  'replica' | 'epoch' | 'isSole' | 'nextPosition' | 'watermark' | 'admit' | 'entryRoom' | 'publish' | 'settle' | 'hurry'
 >;
 
 export class SoloLog implements LogWriter, ReplicaOwner {
   readonly replica: Replica;
   readonly epoch: number;
-  readonly isAlone = true;
+  readonly isSole = true;
   readonly isShared = false;
   onCommitted: (watermark: number) => void = () => {};
 

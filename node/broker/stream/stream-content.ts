@@ -108,7 +108,7 @@ export class StreamContent {
   async recover(): Promise<void> {
     const last = this.writer.watermark;
     // Another replica takes over a damaged log. Without one, the stream continues without what the entries said.
-    let skipsLeft = this.writer.isAlone ? SKIPS_MAX : 0;
+    let skipsLeft = this.writer.isSole ? SKIPS_MAX : 0;
     const skip = (error: unknown): void => {
       if (!(error instanceof Unreadable) || skipsLeft-- === 0) throw error;
     };

@@ -139,7 +139,7 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
     this.context.deadlines.set(this, nowMs + TICK_MS);
     this.readers.groups.advance(nowMs, () => this.awaited.size === 0 && this.readers.haveAllReported);
     for (const ask of this.asks) {
-      if (ask.sink.isAway === true) this.forget(ask);
+      if (ask.sink.hasLostLink === true) this.forget(ask);
       else if (nowMs >= dueMs(this.context.clock, ask.sinceMs, QUESTION_MS_MAX))
         this.refuse(ask, new Refusal('unavailable', `${this.name} commits nothing`));
     }
@@ -154,7 +154,7 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
     this.isBusy = true;
     const done = (failure: Refusal | null): void => {
       this.isBusy = false;
-      if (this.end !== null || (failure !== null && !this.writer.isAlone)) return;
+      if (this.end !== null || (failure !== null && !this.writer.isSole)) return;
       this.isOpen ||= failure === null;
       for (const run of this.held.splice(0)) run(failure);
     };
@@ -302,7 +302,7 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
   /** Handles a failed read. Another replica takes over a stream with damaged files. */
   private fail(ask: Ask, error: unknown): void {
     const refusal = refusalOf(error);
-    this.reply(ask, this.writer.isAlone ? { type: 'refused', refusal } : { type: 'moved' });
+    this.reply(ask, this.writer.isSole ? { type: 'refused', refusal } : { type: 'moved' });
   }
 
   ask(holder: HolderId, question: StreamQuestion, sink: QueueReplySink, token: number): void {
@@ -342,7 +342,7 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
     if (!all.has(ask.holder)) this.reply(ask, { type: this.end ?? 'moved' });
     else if (question.topic === 'turn') groups.onTurn(ask.holder, question, nowMs, () => this.answer<'turn'>(ask, {}));
     // Without the lease of its node, this leader may have been replaced.
-    else if (!this.writer.isAlone && !cluster.isLeaseCurrent()) this.reply(ask, { type: 'moved' });
+    else if (!this.writer.isSole && !cluster.isLeaseCurrent()) this.reply(ask, { type: 'moved' });
     else this.answer<'lease'>(ask, { isGranted: groups.onLease(ask.holder, question, nowMs) });
   }
 
@@ -378,7 +378,7 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
     const rows = names.map((key) => [key, String(values.get(key))] as const);
     // A publisher that got too low an id from a deposed leader would have its new messages dropped as duplicates. The
     // commit of an empty operation proves that this node still leads.
-    if (table === 'writers' && name !== null && !this.writer.isAlone) this.writer.settle(true, []);
+    if (table === 'writers' && name !== null && !this.writer.isSole) this.writer.settle(true, []);
     this.writer.hurry();
     this.afterCommit(() => this.answer<'tracked'>(ask, { rows }));
   }

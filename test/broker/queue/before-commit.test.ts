@@ -240,10 +240,10 @@ test('if commits stall, get and counts are answered from the committed state aft
 test('a waiting purge is dropped if its caller has switched to another leader', () => {
   const { bench, log } = replicated({ definition: { type: 'quorum' } });
   const replies: string[] = [];
-  const asker = { isAway: false, onQueueReply: () => replies.push('answered') };
+  const asker = { hasLostLink: false, onQueueReply: () => replies.push('answered') };
   bench.publish('a');
   bench.queue.purge(asker, 1);
-  asker.isAway = true;
+  asker.hasLostLink = true;
   log.commit();
   bench.turn();
   assert.deepEqual([replies, bench.queue.status().ready], [[], 1]);

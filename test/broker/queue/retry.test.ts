@@ -355,7 +355,7 @@ test('stuck queues leave a share to the others, the sum stays bounded, and the l
 test('a queue on a node with 2 GiB may set more than a million messages aside', () => {
   const budget = new AsideBudget(asideMaxOf(0.4 * 2 ** 31));
   let count = 0;
-  for (; !budget.isFull(count); count++) budget.take();
+  for (; !budget.isFull(count); count++) budget.acquire();
   assert.ok(count > 1_100_000 && count < 1_200_000, `${count}`);
   assert.deepEqual([budget.isFull(15_000), asideMaxOf(0), asideMaxOf(2 ** 40)], [false, 50_000, 3_000_000]);
 });

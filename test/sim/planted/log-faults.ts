@@ -21,7 +21,7 @@ export const LOG_FAULTS: readonly PlantedFault[] = [
   {
     name: 'only a leader without followers settles before the commit (rule 4)',
     file: REPLICA,
-    from: 'if (this.owner?.isAlone === true)',
+    from: 'if (this.owner?.isSole === true)',
     to: 'if (this.owner !== null)',
     by: { walks: 'crash' },
   },

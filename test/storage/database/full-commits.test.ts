@@ -26,7 +26,7 @@ function publishToAll(disk: LevelReplicaDisk, count: number, bodyBytes: number, 
     const onStored = (): void => {
       commits[index] ||= database.commits - before;
     };
-    replica.owner = { isAlone: false, isShared: !isSole(index), onStored, onRead: () => {}, onReadFailed: () => {} };
+    replica.owner = { isSole: false, isShared: !isSole(index), onStored, onRead: () => {}, onReadFailed: () => {} };
     replica.append(publish(0, true, 1, 0, bodyBytes));
   }
   return { commits, stored: () => until(() => !commits.includes(0)) };

@@ -73,7 +73,7 @@ export class AsideBudget {
     return this.nodeMax - Math.min(queueCount * FREE_FACTOR, this.nodeMax * RESERVE_SHARE);
   }
 
-  take(): void {
+  acquire(): void {
     this.count++;
   }
 

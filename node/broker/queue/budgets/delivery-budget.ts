@@ -51,7 +51,7 @@ export class DeliveryBudget {
   }
 
   /** Hot path. */
-  take(): void {
+  acquire(): void {
     this.count++;
   }
 

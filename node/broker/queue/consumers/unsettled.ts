@@ -116,7 +116,7 @@ export class Unsettled {
     item.deliveredAtMs = nowMs;
     holder.items.add(item);
     if (holder.consumer !== null) holder.consumer.unsettledCount++;
-    this.budget.take();
+    this.budget.acquire();
     this.totalCount++;
     this.totalBytes += item.bodyBytes;
     if (item.message === null) return;

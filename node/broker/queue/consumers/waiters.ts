@@ -121,7 +121,7 @@ export class Waiters implements LogBarrier, DeadlineItem {
   askAtEnd(): void {
     const waiting = this.atEnd;
     this.atEnd = [];
-    for (const { sink, question } of waiting) if (sink.isAway !== true) question.ask();
+    for (const { sink, question } of waiting) if (sink.hasLostLink !== true) question.ask();
   }
 
   private wait(log: QueueLog, waiting: WaitingBarrier): void {
@@ -139,7 +139,7 @@ export class Waiters implements LogBarrier, DeadlineItem {
       sink.onQueueReply(this.queue, token, { type: 'stored' });
       return;
     }
-    if (sink.isAway === true) return;
+    if (sink.hasLostLink === true) return;
     this.isAnswering = true;
     question.ask();
     this.isAnswering = false;
@@ -156,7 +156,7 @@ export class Waiters implements LogBarrier, DeadlineItem {
     this.atEnd = this.atEnd.filter(({ question }) => question.untilMs > monotonicMs);
     const [next] = this.atEnd;
     if (next !== undefined) this.deadlines.set(this, next.question.untilMs);
-    for (const { sink, question } of late) if (sink.isAway !== true) question.ask();
+    for (const { sink, question } of late) if (sink.hasLostLink !== true) question.ask();
     for (const [barrier, { question }] of [...this.barriers.entries()]) {
       if (question === null) continue;
       if (question.untilMs > monotonicMs) {

@@ -86,7 +86,7 @@ export class SetAside implements AsideUser {
     if (this.count === 0) this.context.asideBudget.users.add(this);
     this.items.add(item);
     this.bytes += item.bodyBytes;
-    this.context.asideBudget.take();
+    this.context.asideBudget.acquire();
     this.countContent(item, 1);
     if (item.message === null || this.memoryBytes <= this.context.limits.windowBytesMax * KEPT_SHARE) return;
     if (item.storeState === StoreState.stored) this.free(item);

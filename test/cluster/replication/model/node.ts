@@ -78,7 +78,7 @@ export class ModelNode {
     const { leader, replica } = this;
     // A leader can be ahead of its watermark if it was the only replica a moment ago.
     const isAhead = replica !== null && replica.applied > replica.watermark;
-    if (leader !== null && (leader.isAlone || isAhead)) this.world.truth.onLeftAlone(this.disk);
+    if (leader !== null && (leader.isSole || isAhead)) this.world.truth.onLeftAlone(this.disk);
     if (this.world.options.isInMemory === true) this.disk = new SimReplicaState();
     if (!this.world.rules.has('diffMark')) this.disk.wanted = null;
     this.isAlive = false;
@@ -211,7 +211,7 @@ export class ModelNode {
       {
         propose: (change) => world.propose({ type: 'alter', from: this.id, change }),
         isLeaseValid: () => {
-          return leader.isAlone || !world.rules.has('lease') || world.register.head.epoch === role.epoch;
+          return leader.isSole || !world.rules.has('lease') || world.register.head.epoch === role.epoch;
         },
         onCommitted: (watermark) => this.queue?.onCommitted(watermark),
         wake: () => {

@@ -60,7 +60,7 @@ export class ModelQueue {
     this.deliveryBound.attach({
       hasWorkInFlight: false,
       isWaitingForCommit: true,
-      onStoredAlone() {},
+      onStoredWhileLone() {},
       onMoreAllowed() {},
       onLastBound() {},
     });
