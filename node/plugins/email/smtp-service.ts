@@ -9,6 +9,8 @@ import type { Client, Labels, Log } from '../../plugin-api/index.ts';
 import { type Inbox, Receiver, SmtpRefusal } from './receiver.ts';
 
 const UNUSED_COMMANDS = ['XCLIENT', 'XFORWARD', 'WIZ', 'SHELL', 'KILL'];
+/** The idle time is counted in steps, so that a pause of the node counts as one step at most. */
+const IDLE_STEPS = 20;
 
 export class SmtpService {
   /** Counts by command and reply code. */
@@ -29,7 +31,7 @@ export class SmtpService {
       disableReverseLookup: true,
       disabledCommands: UNUSED_COMMANDS.concat(server_auth ? [] : 'AUTH', server_starttls ? [] : 'STARTTLS'),
       size: max_size,
-      socketTimeout: idle_timeout,
+      socketTimeout: Math.ceil(idle_timeout / IDLE_STEPS),
       onConnect: (_session, done) => done(), // at once, because a client does not wait after STARTTLS
       onAuth: ({ username, password }, session, done) =>
         this.reply('AUTH', of(session).onAuth(username ?? '', password ?? ''), (error) => done(error, { user: true })),
@@ -67,10 +69,14 @@ class HostedConnection extends SMTPConnection {
   private isReady = false;
   /** Suppresses replies from STARTTLS until the new connection is ready: there is no second greeting (RFC 3207). */
   private isSilent: boolean;
+  private readonly socket: Socket;
+  /** The steps of the idle time since the traffic on the socket reached `bytes`. */
+  private idle = { bytes: 0, steps: 0 };
 
   constructor(server: SMTPServer, socket: Socket, client: Client) {
     super(server, socket, { remoteAddress: client.peerAddress });
     this.client = client;
+    this.socket = socket;
     this.secure = client.tls !== 'none';
     this.isSilent = client.tls === 'started';
     this.on('error', () => socket.destroy()); // a fault of the network
@@ -87,6 +93,16 @@ class HostedConnection extends SMTPConnection {
 
   override send(...reply: Parameters<SMTPConnection['send']>): void {
     if (!this.isSilent) super.send(...reply);
+  }
+
+  /** Called after one step without traffic. The event loop reads the socket before it runs an immediate. */
+  override _onTimeout(): void {
+    setImmediate(() => {
+      const bytes = this.socket.bytesRead + this.socket.bytesWritten;
+      this.idle = { bytes, steps: bytes === this.idle.bytes ? this.idle.steps + 1 : 1 };
+      if (this.idle.steps < IDLE_STEPS) this._armTimeout();
+      else super._onTimeout();
+    });
   }
 
   /** Never resumes the parser, so the commands that came together with STARTTLS are not executed. */

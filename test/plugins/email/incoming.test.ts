@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
 import { createServer as createTcpServer } from 'node:net';
 import { test } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import { AnswerCache, type Question } from '../../../node/access/answer-cache.ts';
 import { serve } from '../../plugin-host/tasks/connector.ts';
@@ -198,4 +199,11 @@ test('mails wait during an alarm, within the limit for unfinished messages', asy
 test('a silent client is disconnected', async (t) => {
   const client = new SmtpClient(t, (await startEmail(t, { idle_timeout: 20 })).port);
   assert.deepEqual([await client.code(), await client.next()], [220, '421 Timeout - closing connection']);
+});
+
+test('a pause of the node does not count as the silence of a client', async (t) => {
+  const client = await SmtpClient.after(t, (await startEmail(t, { idle_timeout: 1000 })).port);
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1100);
+  await delay(1); // the timers have run
+  assert.deepEqual(await client.say('NOOP'), [250]);
 });
