@@ -193,6 +193,8 @@ export const longTests = [
   'admin/backup/round-trip',
   'admin/backup/situations',
   'crash/plug',
+  'crash/plug-cluster',
+  'crash/plug-steps',
   'deploy/entry-point',
   'fuzz/parsers',
   'fuzz/sessions',

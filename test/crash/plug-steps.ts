@@ -5,10 +5,11 @@
  * After the restart, each confirmed job must be in its queue, or have all its results in theirs.
  */
 import assert from 'node:assert/strict';
+import type { TestContext } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { isLongRun } from '../support/case-count.ts';
 import type { PluggedNode } from '../support/power/plugged-node.ts';
-import type { Tear } from '../support/power/power-cut.ts';
+import { TEARS, type Tear } from '../support/power/power-cut.ts';
 import type { RawChannel } from '../support/raw-client/channel.ts';
 import { connect } from '../support/raw-client/connect.ts';
 import type { Method } from '../support/raw-client/method-codec.ts';
@@ -16,6 +17,9 @@ import type { TableObject } from '../support/raw-client/table.ts';
 import { numberOf, publishNumbered, untilGone } from './plug-load.ts';
 
 const SYNC_MS = 20;
+/** The sync of a step in which the sample cuts the power. A large step has stored its first 4 MiB by then. */
+const SAMPLED_SYNC = 3;
+const STEP_SYNCS_MAX = 60;
 /** Bodies of this size are stored in parts, and a commit takes about 40 of them. */
 const LARGE_BYTES = 100_000;
 const SMALL_BYTES = 100;
@@ -154,10 +158,26 @@ export const CLUSTER_STEPS: readonly Step[] = [
 ];
 
 /**
+ * Cuts the power in each sync of a step. The sample takes one.
+ * @param nodes the first one has the clients, and loses its power
+ */
+export async function interruptEachSync(t: TestContext, step: Step, nodes: readonly PluggedNode[]): Promise<void> {
+  for (const node of nodes) t.after(() => node.remove());
+  if (process.env['WARREN_ORACLE'] === '1') return t.skip('the files of the original are not ours to cut');
+  if (nodes[0]!.layer.name !== 'preloaded') return t.skip('needs Linux and a C compiler');
+  await Promise.all(nodes.map((node) => node.start()));
+  let sync = isLongRun ? 1 : SAMPLED_SYNC;
+  while (!(await interrupt(nodes[0]!, step, sync, TEARS[sync % TEARS.length]!)) && isLongRun) {
+    assert.ok(++sync <= STEP_SYNCS_MAX, 'the step does not end');
+  }
+  t.diagnostic(`the last power failure was in sync ${sync}`);
+}
+
+/**
  * Performs a step, cuts the power in one of its syncs, starts the node again and checks it.
  * @returns whether the step was complete
  */
-export async function interrupt(node: PluggedNode, step: Step, sync: number, tear: Tear): Promise<boolean> {
+async function interrupt(node: PluggedNode, step: Step, sync: number, tear: Tear): Promise<boolean> {
   const confirmed = await workUntilKilled(node, step, sync);
   await node.pull(tear);
   await node.start();

@@ -10,17 +10,13 @@
  * the remaining data, and the test compares it with the recorded promises. In some rounds, the power also
  * fails during this start.
  *
- * Steps that remove a message and add one (plug-steps.ts) lose the power in each of their syncs. The sample takes one.
- *
  * In the long run, further tests check that early promises would be noticed. Their broker only pretends to sync.
  *
  * Rounds: WARREN_TEST_PLUG_ROUNDS (15 in the long run, otherwise 2).
  */
 import assert from 'node:assert/strict';
-import { type TestContext, test } from 'node:test';
+import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { PATIENT_CLUSTER } from '../clustered/support/local-cluster.ts';
-import { freePort } from '../support/broker/ports.ts';
 import { caseCount, isLongRun } from '../support/case-count.ts';
 import { PluggedNode, type Pulled } from '../support/power/plugged-node.ts';
 import { TEARS, type Tear } from '../support/power/power-cut.ts';
@@ -28,7 +24,6 @@ import { connect } from '../support/raw-client/connect.ts';
 import { PlugBook } from './plug-book.ts';
 import { checkBindings, checkExistence, checkMessages } from './plug-check.ts';
 import { declarations, emptier, publisher, transactions, transientFlood, untilGone, type Work } from './plug-load.ts';
-import { CLUSTER_STEPS, interrupt, STEPS, type Step } from './plug-steps.ts';
 
 const ROUNDS = Number(process.env['WARREN_TEST_PLUG_ROUNDS'] ?? caseCount({ short: 2, long: 15 }));
 /** Rounds with a broker that only pretends to sync. If these do not reveal the missing sync, more rounds would not. */
@@ -48,9 +43,6 @@ const NEW_LOG_SHARE = 0.5;
 const NEW_LOG_WITHIN_MS = 1500;
 const PULLED_AT_START_SHARE = 0.4;
 const START_MS_MAX = 500;
-/** The sync of a step in which the sample cuts the power. A large step has stored its first 4 MiB by then. */
-const SAMPLED_SYNC = 3;
-const STEP_SYNCS_MAX = 60;
 /** Transient messages above this size are written to disk without a sync. */
 const SETTINGS = { 'warren.queue_window_bytes': '1MB' };
 
@@ -82,41 +74,6 @@ test(`backlogs in the spool survive ${ROUNDS} power failures`, { skip: whyNot },
   await world.startAndCheck();
   t.diagnostic(world.summary());
 });
-
-for (const step of STEPS) {
-  test(`a power failure does not tear ${step.name}`, { skip: whyNot }, (t) =>
-    interruptEachSync(t, step, [new PluggedNode()]),
-  );
-}
-
-for (const step of isLongRun ? CLUSTER_STEPS : CLUSTER_STEPS.slice(0, 1)) {
-  test(`in a cluster, a power failure does not tear ${step.name}`, { skip: whyNot }, async (t) =>
-    interruptEachSync(t, step, await newPair()),
-  );
-}
-
-/** @param nodes the first one has the clients, and loses its power */
-async function interruptEachSync(t: TestContext, step: Step, nodes: readonly PluggedNode[]): Promise<void> {
-  for (const node of nodes) t.after(() => node.remove());
-  if (nodes[0]!.layer.name !== 'preloaded') return t.skip('needs Linux and a C compiler');
-  await Promise.all(nodes.map((node) => node.start()));
-  let sync = isLongRun ? 1 : SAMPLED_SYNC;
-  while (!(await interrupt(nodes[0]!, step, sync, TEARS[sync % TEARS.length]!)) && isLongRun) {
-    assert.ok(++sync <= STEP_SYNCS_MAX, 'the step does not end');
-  }
-  t.diagnostic(`the last power failure was in sync ${sync}`);
-}
-
-async function newPair(): Promise<PluggedNode[]> {
-  const names = ['plugged@127.0.0.1', 'partner@127.0.0.1'];
-  const shared = Object.fromEntries(PATIENT_CLUSTER.map((option) => option.split('=').slice(1)));
-  for (const [i, name] of names.entries()) {
-    shared[`cluster_formation.classic_config.nodes.${i}`] = `${name}:${await freePort()}`;
-  }
-  return names.map(
-    (name) => new PluggedNode({ settings: { ...shared, 'cluster.interface': '127.0.0.1', 'warren.node_name': name } }),
-  );
-}
 
 /**
  * A node refuses to start if it notices that synced commits are gone. The first case starts it anyway, to prove that
