@@ -114,20 +114,35 @@ describe('a login that cannot be checked', { concurrency: true }, () => {
   }
 });
 
-test('a connection for HTTP publishing keeps its login while the server fails', async (t) => {
-  const { server, answerWith } = await startServer(t);
-  const { node } = await startApiNode(t, { httpPublish: true, config: server.settings() });
-  const publisher = new HttpPublisher(node.ports.httpPublish!, ANNA.username, ANNA.password);
-  const post = async (headers = {}) => (await publisher.post(pathOf('amq.topic', 'key'), '', headers)).status;
-  const logins = () => server.questions.filter((question) => question.includes('/user')).length;
-  const accepted = await post();
-  answerWith('503 ')();
-  await eventually(2, async () => {
-    assert.equal(await post(), accepted);
-    return logins();
+describe('a connection for HTTP publishing', { concurrency: true }, () => {
+  /** Resolves when the server has been asked to renew the login. */
+  async function publishUntilRenewal(t: TestContext, answer: string | null) {
+    const { server, answerWith } = await startServer(t);
+    const { node } = await startApiNode(t, { httpPublish: true, config: server.settings() });
+    const publisher = new HttpPublisher(node.ports.httpPublish!, ANNA.username, ANNA.password);
+    const post = async (headers = {}) => (await publisher.post(pathOf('amq.topic', 'key'), '', headers)).status;
+    const accepted = await post();
+    answerWith(answer)();
+    await eventually(2, async () => {
+      assert.equal(await post(), accepted);
+      return server.questions.filter((question) => question.includes('/user')).length;
+    });
+    return { server, post, accepted };
+  }
+
+  test('keeps its login while the server fails', async (t) => {
+    const { post } = await publishUntilRenewal(t, '503 ');
+    assert.equal(await post({ authorization: basic(ANNA.username, 'another') }), 503);
+    assert.equal(await post(), 503, 'a new connection has no last answer');
   });
-  assert.equal(await post({ authorization: basic(ANNA.username, 'another') }), 503);
-  assert.equal(await post(), 503, 'a new connection has no last answer');
+
+  test('does not wait for a server that hangs, and obeys its late refusal', { timeout: WAIT_MS_MAX }, async (t) => {
+    const { server, post, accepted } = await publishUntilRenewal(t, null);
+    assert.equal(await post(), accepted);
+    server.answer = () => '503 ';
+    server.answerHeld('deny');
+    await eventually(503, post);
+  });
 });
 
 test('the backend cache does not remember that a login could not be checked', async (t) => {

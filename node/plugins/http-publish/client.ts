@@ -73,11 +73,12 @@ export class HttpClient extends SingleChannelClient implements PublisherSink {
     broker.connections.add(this);
   }
 
-  /** Returns whether a newer login of this connection can continue the session. */
-  isSameAs({ authorization, user, tags }: Login, vhost: string): boolean {
+  /** Returns whether a newer login of this connection can continue the session. @throws Undecided */
+  mayContinueWith({ authorization, user, tags, rights }: Login, vhost: string): boolean {
     const { identity, login } = this;
     const isSameUser = authorization === login.authorization && user === login.user;
-    return isSameUser && vhost === identity.vhost && tags.join() === identity.tags.join();
+    const isSame = isSameUser && vhost === identity.vhost && tags.join() === identity.tags.join();
+    return isSame && rights.mayEnterVhost(vhost);
   }
 
   /**

@@ -19,7 +19,7 @@ import type { Call } from './call.ts';
 import { HttpClient } from './client.ts';
 import type { HttpPublishContext } from './context.ts';
 import { HttpRefusal } from './http-refusal.ts';
-import { isLoginValid, type Login, logIn } from './login.ts';
+import { isLoginValid, type Login, logIn, whileRenewed, withdrawn } from './login.ts';
 import { type Target, targetOf } from './request/target.ts';
 
 /** Limit of pipelined requests that wait for an earlier answer. */
@@ -91,7 +91,21 @@ export class HttpConnection implements PendingHandshake, UnfinishedOwner {
   clientFor(authorization: string | undefined, vhost: string): HttpClient | null {
     const { client } = this;
     if (client === null || client.identity.vhost !== vhost) return null;
-    return isLoginValid(this.context, client.login, authorization) ? client : null;
+    if (!isLoginValid(this.context, client.login, authorization)) return null;
+    if (this.context.node.broker.clock.monotonicMs() >= client.login.renewAtMs) void this.renewLogin(client);
+    return client;
+  }
+
+  /** No request waits for this. After any result but the same login, the next request checks its credentials itself. */
+  private async renewLogin(client: HttpClient): Promise<void> {
+    const { login: former, identity } = client;
+    const kept = whileRenewed(former, this.context.node.broker.clock);
+    client.login = kept;
+    const target = { vhost: identity.vhost, hasLeft: () => this.client !== client };
+    const login = await logIn(this.context, this.transport, former.authorization, refusedConnection, target, former)
+      .then((it) => whenDecided(() => (client.mayContinueWith(it, target.vhost) ? it : withdrawn(former))))
+      .catch((error) => (error instanceof Refusal && error.kind === 'unavailable' ? former : withdrawn(former)));
+    if (client.login === kept) client.login = login;
   }
 
   /** Checks the credentials of a request, and opens a session if necessary. @throws HttpRefusal, Refusal */
@@ -111,7 +125,7 @@ export class HttpConnection implements PendingHandshake, UnfinishedOwner {
 
   private openClient(call: Call, login: Login, vhost: string): HttpClient {
     if (this.current !== call) throw new Refusal('unavailable', 'the request has ended');
-    if (this.client?.isSameAs(login, vhost) === true && login.rights.mayEnterVhost(vhost)) {
+    if (this.client?.mayContinueWith(login, vhost) === true) {
       this.client.login = login;
       return this.client;
     }

@@ -1,9 +1,10 @@
 /**
  * Checks the credentials of a request with the backends of the node. A connection keeps the result for a few seconds,
- * for requests with the same `Authorization` header, and for as long as the login server does not answer. A change of an
- * internal user invalidates the result immediately.
+ * for requests with the same `Authorization` header, and for as long as the login server does not answer. A busy
+ * connection renews it in the background. A change of an internal user invalidates the result immediately.
  */
 
+import type { Clock } from '../../../proto/base/clock.ts';
 import { type LoginTarget, UNANSWERED_TEXT } from '../../access/access.ts';
 import { parseAuthorization } from '../../access/authorization.ts';
 import { refusedLoginText } from '../../logging/refused-login.ts';
@@ -17,8 +18,20 @@ const VALID_MS = 5000;
 export interface Login extends AcceptedLogin {
   readonly authorization: string;
   readonly usersVersion: number;
-  /** Monotonic time. */
+  /** Monotonic times. */
+  readonly renewAtMs: number;
   readonly validUntilMs: number;
+}
+
+/** Returns a login that stays valid while it is renewed, unless its token expires. */
+export function whileRenewed(login: Login, clock: Clock): Login {
+  const validUntilMs = clock.monotonicMs() + login.rights.expiresAtMs - clock.wallMs();
+  return { ...login, renewAtMs: Number.POSITIVE_INFINITY, validUntilMs };
+}
+
+/** Returns a login that serves no further request, even if the login server then gives no answer. */
+export function withdrawn(login: Login): Login {
+  return { ...login, usersVersion: -1 };
 }
 
 export function isLoginValid(
@@ -50,8 +63,9 @@ export async function logIn(
   const { clock } = node.broker;
   const result = await node.access.authenticate(credentials.name, credentials.password, transport.accessHost, target);
   const renewed = (login: AcceptedLogin): Login => {
-    const validMs = Math.min(VALID_MS, login.rights.expiresAtMs - clock.wallMs());
-    return { ...login, authorization, usersVersion, validUntilMs: clock.monotonicMs() + validMs };
+    const nowMs = clock.monotonicMs();
+    const validUntilMs = nowMs + Math.min(VALID_MS, login.rights.expiresAtMs - clock.wallMs());
+    return { ...login, authorization, usersVersion, renewAtMs: nowMs + VALID_MS / 2, validUntilMs };
   };
   if (result.type === 'accepted') return renewed(result);
   const isSame = former?.authorization === authorization && former.usersVersion === usersVersion;
