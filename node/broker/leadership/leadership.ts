@@ -20,6 +20,7 @@ import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import type { LocalQueue } from '../queue/local-queue.ts';
 import type { HolderId } from '../queue/queue.ts';
+import { canRefusePublishes } from '../queue/settings/can-refuse.ts';
 import type { StreamLeader } from '../stream/stream-leader.ts';
 
 /** Time for the nodes to report their claims. A healthy node needs a few milliseconds. */
@@ -127,7 +128,7 @@ export class Leadership implements DeadlineItem {
   /** Returns whether a repeated publish is already committed, by a previous leader or by this one (rule 20). */
   hasTaken(publisherId: number, sequence: number): boolean {
     // If the queue can reject publishes, a later sequence in the log does not prove that this publish was accepted.
-    if (this.queue.settings.overflow !== 'drop-head') return false;
+    if (canRefusePublishes(this.queue.settings)) return false;
     const { startLast, watermark, mayConfirm } = this.leader;
     const position = this.leader.admit(publisherId, sequence);
     return position >= 0 && (position <= startLast || (position <= watermark && mayConfirm));
@@ -198,7 +199,7 @@ export class Leadership implements DeadlineItem {
     queue.onResumed?.(nodeId);
     if (!unheard.delete(nodeId)) return;
     // A publish that was refused can be repeated once more, if the answer is lost.
-    if (unheard.size === 0 && queue.settings.overflow === 'drop-head') queue.boundPlanner?.endDoubt();
+    if (unheard.size === 0 && !canRefusePublishes(queue.settings)) queue.boundPlanner?.endDoubt();
     this.endWaits();
   }
 

@@ -65,6 +65,13 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     by: { test: 'broker/peers/leader-side-repeats.test.js' },
   },
   {
+    name: 'a later sequence confirms no publish to a queue that can refuse some (rule 20)',
+    file: 'node/broker/leadership/leadership.js',
+    from: 'if (canRefusePublishes(this.queue.settings))',
+    to: 'if (false)',
+    by: { test: 'sim/refusals.test.js' },
+  },
+  {
     name: 'nothing is confirmed before the log has passed it (rule 8)',
     file: 'cluster/replicas/replicated-queue-log.js',
     from: 'this.uncommitted.push(item);',

@@ -36,6 +36,7 @@ import { Requeuer, type RequeuerOwner } from '../requeue/requeuer.ts';
 import { Delayed } from '../set-aside/delayed.ts';
 import { SetAside } from '../set-aside/set-aside.ts';
 import { type EffectivePolicy, effectiveSettings, type QueueSettings } from '../settings/arguments.ts';
+import { canRefusePublishes } from '../settings/can-refuse.ts';
 import type { QueueTypeRules } from '../settings/type-rules.ts';
 import { BackupWatch, BackupWatches, type WatchBudget } from './backup-watches.ts';
 import { Eviction } from './eviction.ts';
@@ -188,7 +189,7 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
     const { eviction } = this;
     const { messageTtlMs, overflow } = this.settings;
     const { bodyBytes } = message;
-    if (overflow !== 'drop-head' && this.boundPlanner?.isHandingOver === true) return PublishOutcome.moved;
+    if (canRefusePublishes(this.settings) && this.boundPlanner?.isHandingOver === true) return PublishOutcome.moved;
     if (this.flow.isFull) this.pausePublisher(sink);
     if (message.isIdempotent && this.duplicates.has(message)) return this.duplicates.confirm(sink, token);
     if (eviction.limits.isSet && overflow !== 'drop-head' && !message.isRestored && eviction.wouldOverflow(bodyBytes)) {
@@ -245,7 +246,7 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
    */
   get hasWorkInFlight(): boolean {
     if (this.backupWatches !== null && this.backupWatches.leaving.size > 0) return true;
-    return this.hasDeadLetters || (this.settings.overflow !== 'drop-head' && !this.pendingConfirms.isEmpty);
+    return this.hasDeadLetters || (canRefusePublishes(this.settings) && !this.pendingConfirms.isEmpty);
   }
 
   get hasDeadLetters(): boolean {
