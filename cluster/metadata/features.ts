@@ -54,6 +54,7 @@ const FEATURES = {
   parameter_authors: { level: 10, description: 'Shovels and federation links record the backend of their author' },
   plugin_exchanges: { level: 4, description: 'Exchange types of plugins, and a stored order of their bindings' },
   plugin_tasks: { level: 5, description: 'Tasks of plugins, and exchanges that store messages' },
+  queue_deduplication: { level: 19, description: 'Queues with x-message-deduplication refuse duplicates' },
   random_exchange: { level: 2, description: 'Exchange type x-random' },
   relayed_clients: { level: 10, description: 'A migration relays clients to the old broker until its cutover' },
   relayed_links: { level: 2, description: 'Nodes without a direct link communicate through a third node' },
