@@ -14,10 +14,6 @@ export type SqlExpression<Fields> = (fields: Fields) => Scalar;
 type Operator = (left: Scalar, right: Scalar) => Scalar;
 type Ordered = bigint | number | string;
 
-/** The elements of a pattern are bytes and these wildcards. */
-const ANY_TEXT = -1;
-const ANY_CHARACTER = -2;
-
 const equality =
   (isWanted: boolean): Operator =>
   (left, right) =>
@@ -103,61 +99,6 @@ export function among<Fields>(
     for (const element of list) if (isEqual(value, element(fields))) return true;
     return false;
   };
-}
-
-/** Compiles the pattern of LIKE. @throws the result of `invalid` */
-export function patternOf(text: string, escaper: string | null, invalid: (problem: string) => Error): number[] {
-  if (escaper !== null && [...escaper].length !== 1) throw invalid('expected one character after ESCAPE');
-  const pattern: number[] = [];
-  let isEscaped = false;
-  for (const character of text) {
-    if (isEscaped || (character !== escaper && character !== '%' && character !== '_')) {
-      pattern.push(...Buffer.from(character));
-      isEscaped = false;
-    } else if (character === escaper) isEscaped = true;
-    else if (character === '_') pattern.push(ANY_CHARACTER);
-    else if (pattern.at(-1) !== ANY_TEXT) pattern.push(ANY_TEXT);
-  }
-  if (isEscaped) throw invalid('a pattern ends with its escape character, expected a character after it');
-  return pattern;
-}
-
-/** The result is unknown if the message has no steps left. */
-export function like<Fields extends { stepsLeft: number }>(
-  operand: SqlExpression<Fields>,
-  pattern: readonly number[],
-): SqlExpression<Fields> {
-  return (fields) => {
-    const text = operand(fields);
-    if (typeof text !== 'string') return null;
-    let [at, index] = [0, 0];
-    // After a mismatch, the last ANY_TEXT takes one more character.
-    let [retryAt, retryIndex] = [0, -1];
-    while (at < text.length) {
-      if (--fields.stepsLeft < 0) return null;
-      const element = pattern[index++];
-      if (element === ANY_TEXT) {
-        if (index === pattern.length) return true;
-        retryAt = at;
-        retryIndex = index;
-      } else if (element === ANY_CHARACTER) at = characterEnd(text, at);
-      else if (element === text.charCodeAt(at)) at++;
-      else if (retryIndex < 0) return false;
-      else {
-        at = retryAt = characterEnd(text, retryAt);
-        index = retryIndex;
-      }
-    }
-    while (pattern[index] === ANY_TEXT) index++;
-    return index === pattern.length;
-  };
-}
-
-/** A character of UTF-8 has at most 4 bytes. */
-function characterEnd(text: string, start: number): number {
-  let at = start + 1;
-  while (at < start + 4 && at < text.length && (text.charCodeAt(at) & 0xc0) === 0x80) at++;
-  return at;
 }
 
 /** Returns a string with one character for each byte of the text in UTF-8. */

@@ -17,6 +17,8 @@ import { SubEntryLoan, type SubEntryUser } from './sub-entry-loan.ts';
 /** Limits of the work in one turn, including messages that a filter drops. */
 const STEPS_PER_TURN = 2000;
 const BYTES_PER_TURN = 1024 * 1024;
+/** The patterns of a filter may take 128 steps for each byte. */
+const FILTERED_BYTES_PER_TURN = 64 * 1024;
 /** Every delivery has this epoch, because an offset never gets another message. */
 const EPOCH = 1;
 const FROM_NOW: StreamConsuming = { start: null, filter: null, matches: null, trackingName: null };
@@ -147,11 +149,12 @@ export class MessageConsumer implements ChunkSink, SubEntryUser, Flushable {
 
   flush(): void {
     if (!this.isStarted) return;
+    const bytesMax = this.consuming.matches === null ? BYTES_PER_TURN : FILTERED_BYTES_PER_TURN;
     let bytes = 0;
     for (let steps = 0; this.hasRoom; steps++) {
       const walk = this.currentWalk();
       if (walk === null) break;
-      if (steps >= STEPS_PER_TURN || bytes >= BYTES_PER_TURN) {
+      if (steps >= STEPS_PER_TURN || bytes >= bytesMax) {
         this.wake();
         break;
       }

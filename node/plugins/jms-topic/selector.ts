@@ -7,15 +7,14 @@
  *
  * Source: the output of rabbitmq-jms-client for the format; Jakarta Messaging, "Message selector syntax", for the meaning.
  */
+import { LikeWork, like, patternOf } from '../../../proto/base/sql-like.ts';
 import {
   binary,
   bytesOf,
   COMPARISONS,
-  like,
   logical,
   not,
   PRODUCTS,
-  patternOf,
   type Scalar,
   type SqlExpression,
   SUMS,
@@ -28,21 +27,24 @@ export type Selector = SqlExpression<SelectorFields>;
 export const SELECTOR_CHARACTERS_MAX = 131_072;
 /** Also limits the depth of the parser and of the evaluation, and the size of a product. */
 export const SELECTOR_OPERATORS_MAX = 1000;
-/** The work that the patterns of one selector may do for one message. It takes a few milliseconds. */
-const PATTERN_STEPS_MAX = 1_000_000;
+/**
+ * The work that the patterns of one selector may do for one message. It takes a few milliseconds.
+ * Selectors do not share it, because one subscriber could then make the others lose their messages.
+ */
+export const PATTERN_STEPS_MAX = 1_000_000;
 
 /** A binary, an atom in quotes, a word or number, or any other character. */
 const TOKEN = /<<"(?:[^"\\]|\\["\\])*">>|'[^']*'|-?\d+\.\d+(?:[eE][+-]?\d+)?|-?\w+|\S/g;
 
 export class InvalidSelector extends Error {}
 
-/** The headers of one message. Each one is converted once, however many selectors name it. */
-export class SelectorFields {
-  stepsLeft = 0;
+/** The headers of one message. Each one is converted and indexed once, however many selectors name it. */
+export class SelectorFields extends LikeWork {
   private readonly headers: Fields;
   private readonly scalars = new Map<string, Scalar>();
 
   constructor(headers: Fields) {
+    super();
     this.headers = headers;
   }
 

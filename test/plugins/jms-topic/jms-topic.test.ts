@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { jmsTopicType } from '../../../node/plugins/jms-topic/exchange.ts';
 import {
   compileSelector,
+  PATTERN_STEPS_MAX,
   SELECTOR_CHARACTERS_MAX,
   SELECTOR_OPERATORS_MAX,
   SelectorFields,
@@ -20,6 +21,7 @@ const HEADERS = {
   yes: true,
   list: [1],
   many: 'a'.repeat(100_000),
+  turns: 'ab'.repeat(50_000),
 };
 
 /** In these tests, `$n` is short for the header n. */
@@ -62,7 +64,9 @@ test('a selector is true, false or unknown', () => {
     [String.raw`{'like',$odd,<<"a\"\\%!%">>,<<"!">>}`, true],
     [`{'like',$n,<<"%">>,'no_escape'}`, null],
     [`{'like',$many,<<"%b">>,'no_escape'}`, false],
-    [`{'like',$many,<<"%${'a'.repeat(50)}b">>,'no_escape'}`, null],
+    [`{'like',$many,<<"%${'a'.repeat(50)}b">>,'no_escape'}`, false],
+    [`${`{'or',{'like',$many,<<"%ab%">>,'no_escape'},`.repeat(100)}false${'}'.repeat(100)}`, false],
+    [`${`{'or',{'like',$turns,<<"%aa%">>,'no_escape'},`.repeat(100)}false${'}'.repeat(100)}`, null],
     ["{'is_null',$list}", true],
     ["{'not_null',$absent}", false],
   ] as const) {
@@ -74,6 +78,17 @@ test('the deepest selectors and a long list are evaluated', () => {
   assert.ok(matches(nested(SELECTOR_OPERATORS_MAX, "{'or',$absent,", '}')));
   assert.ok(matches(nested(SELECTOR_OPERATORS_MAX, "{'not_between',1,0,", '}')));
   assert.ok(matches(`{'in',$s,[${Array.from({ length: 10_000 }, (_, i) => `<<"${i}">>`)},<<"grün">>]}`));
+});
+
+test('100 selectors of 30 patterns all find their match in a long header, in a quarter of the steps of a plain search', () => {
+  const header = `${'order-'.repeat(5000)}order-29.`;
+  const fields = new SelectorFields({ header });
+  const patterns = Array.from({ length: 30 }, (_, i) => `{'like',$header,<<"%order-${i}.%">>,'no_escape'}`);
+  const selector = compileSelector(termOf(patterns.reduce((left, right) => `{'or',${left},${right}}`)));
+  for (let count = 0; count < 100; count++) {
+    assert.ok(fields.matches(selector));
+    assert.ok(PATTERN_STEPS_MAX - fields.stepsLeft < (patterns.length * header.length) / 4);
+  }
 });
 
 test('behind a topic exchange, each message goes to the bindings whose selectors are true, whatever their keys', async () => {

@@ -8,16 +8,15 @@
  * Source: AMQP Filter Expressions 1.0, section 6, as far as RabbitMQ 4.2 implements it.
  */
 import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
+import { like, patternOf } from '../../../../proto/base/sql-like.ts';
 import {
   among,
   binary,
   bytesOf,
   COMPARISONS,
-  like,
   logical,
   not,
   PRODUCTS,
-  patternOf,
   type Scalar,
   type SqlExpression,
   SUMS,

@@ -9,6 +9,7 @@ import { enterMap } from '../../../../proto/amqp10/stored-sections.ts';
 import { isText } from '../../../../proto/amqp10/to-properties.ts';
 import { isScalarCode } from '../../../../proto/amqp10/value-reader.ts';
 import type { Value } from '../../../../proto/amqp10/values.ts';
+import { LikeWork } from '../../../../proto/base/sql-like.ts';
 import { bytesOf, type Scalar } from '../../../../proto/base/sql-operators.ts';
 import { STORED_SECTIONS_BYTES_MAX } from '../../../../proto/stream/conversion.ts';
 
@@ -24,9 +25,7 @@ const STEPS_PER_BYTE = 128;
 const DEFAULT_PRIORITY = 4n;
 
 /** One per consumer, reused for each message. */
-export class StoredFields {
-  /** The remaining work for patterns in this message. */
-  stepsLeft = 0;
+export class StoredFields extends LikeWork {
   private readonly layout = new MessageLayout(STORED_SECTIONS_BYTES_MAX);
   /** The offsets of the values of the application properties. Filled on first use. */
   private readonly offsets = new Map<string, number>();
@@ -44,6 +43,7 @@ export class StoredFields {
       throw error;
     } finally {
       this.layout.reader.reset();
+      this.forgetTexts();
       if (this.offsets.size > 0) this.offsets.clear();
     }
   }

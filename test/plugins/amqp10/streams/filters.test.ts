@@ -120,7 +120,10 @@ test('LIKE is unknown if it needs more than 128 steps for each byte of the messa
   const message = join(application({ s: text(`${'a'.repeat(20_000)}b`) }), data(''));
   assert.equal(truthOf(`s LIKE '%${'a'.repeat(120)}b'`, message), true);
   assert.equal(truthOf(`s LIKE '${'%a'.repeat(1000)}%c'`, message), false);
-  assert.equal(truthOf(`s LIKE '%${'a'.repeat(140)}b'`, message), null);
+  assert.equal(truthOf(`s LIKE '%${'a'.repeat(140)}b'`, message), true);
+  const short = join(application({ s: text('a'.repeat(31)) }), data(''));
+  const any = (count: number) => new Array(count).fill(`s LIKE '%${'a'.repeat(15)}b%'`).join(' OR ');
+  assert.deepEqual([truthOf(any(10), short), truthOf(any(40), short)], [false, null]);
 });
 
 test('a property filter needs all of its fields, and knows prefixes and suffixes', () => {

@@ -1,0 +1,115 @@
+/**
+ * Finds pieces of LIKE patterns in one text, at 32 places at a time. Building the index takes about as long as two
+ * searches without it.
+ *
+ * A **row** belongs to one byte at one place in a character of UTF-8. It has a bit for each character of the text:
+ *
+ *   text     a b a c a b
+ *   row a    1 0 1 0 1 0
+ *   row b    0 1 0 0 0 1      `ab` begins where row a and row b, shifted by one, both have a bit
+ *
+ * Texts are strings with one character for each byte.
+ */
+
+/** The elements of a pattern are bytes and these wildcards. */
+export const ANY_TEXT = -1;
+export const ANY_CHARACTER = -2;
+
+const WORD_BITS = 32;
+/** Each word of a search counts as this many steps, and one for each row. Without the index, it takes 32 or more. */
+const STEPS_PER_WORD = 5;
+
+export class TextIndex {
+  /** The offset of each character in the text, and then the length of the text. */
+  private readonly offsets: Int32Array;
+  private readonly characterCount: number;
+  private readonly rows: (Int32Array | null)[] = new Array(rowOf(0xbf, 3) + 1).fill(null);
+
+  constructor(text: string) {
+    this.offsets = new Int32Array(text.length + 1);
+    const wordCount = (text.length >> 5) + 2;
+    let character = 0;
+    for (let start = 0; start < text.length; character++) {
+      this.offsets[character] = start;
+      const end = characterEnd(text, start);
+      for (let place = 0; start < end; place++) {
+        const number = rowOf(text.charCodeAt(start++), place);
+        this.rows[number] ??= new Int32Array(wordCount);
+        this.rows[number][character >> 5]! |= 1 << (character & 31);
+      }
+    }
+    this.characterCount = character;
+    this.offsets[this.characterCount] = text.length;
+  }
+
+  /**
+   * Returns the offset before which the elements from `first` to `end` do not match, at least `from`. That is the
+   * length of the text if they match nowhere. The search ends early if `work` has no steps left.
+   */
+  find(pattern: readonly number[], first: number, end: number, from: number, work: { stepsLeft: number }): number {
+    const { offsets, characterCount } = this;
+    const rows: Int32Array[] = [];
+    const shifts: number[] = [];
+    let shift = -1;
+    for (let index = first, place = 0; index < end; index++) {
+      const element = pattern[index]!;
+      place = isContinuation(element) ? place + 1 : 0;
+      if (place === 0) shift++;
+      if (element === ANY_CHARACTER) continue;
+      const row = this.rows[rowOf(element, place)]!;
+      if (row === null) return offsets[characterCount]!;
+      rows.push(row);
+      shifts.push(shift);
+    }
+    // The row that excluded the last word is tried early, because it is likely to exclude the next one too.
+    let decisive = 0;
+    for (let start = this.characterAt(from); start + shift < characterCount; start += WORD_BITS) {
+      let places = bitsAt(rows[0]!, start) & bitsAt(rows[decisive]!, start + shifts[decisive]!);
+      let next = 1;
+      for (; places !== 0 && next < rows.length; next++) {
+        places &= bitsAt(rows[next]!, start + shifts[next]!);
+        decisive = next;
+      }
+      if (places !== 0) return offsets[start + WORD_BITS - 1 - Math.clz32(places & -places)]!;
+      work.stepsLeft -= STEPS_PER_WORD + next;
+      if (work.stepsLeft < 0) return offsets[start]!;
+    }
+    return offsets[characterCount]!;
+  }
+
+  /** Returns the number of the first character that begins at `offset` or later. */
+  private characterAt(offset: number): number {
+    let low = 0;
+    for (let high = this.characterCount; low < high; ) {
+      const middle = (low + high) >> 1;
+      if (this.offsets[middle]! < offset) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}
+
+/** Returns the end of a character of UTF-8. A byte that continues no character is a character by itself. */
+export function characterEnd(text: string, start: number): number {
+  const first = text.charCodeAt(start);
+  const end = Math.min(text.length, start + (first < 0xc0 ? 1 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4));
+  let at = start + 1;
+  while (at < end && isContinuation(text.charCodeAt(at))) at++;
+  return at;
+}
+
+export function isContinuation(byte: number): boolean {
+  return byte >= 0x80 && byte < 0xc0;
+}
+
+/** @param place of the byte in its character, from 0 to 3 */
+function rowOf(byte: number, place: number): number {
+  return place < 2 ? byte : byte + 64 * place;
+}
+
+/** Returns the 32 bits of a row from bit `first` on. */
+function bitsAt(row: Int32Array, first: number): number {
+  const word = first >> 5;
+  const bit = first & 31;
+  return (row[word]! >>> bit) | ((row[word + 1]! << 1) << (31 - bit));
+}
