@@ -16,36 +16,64 @@ const FAILED = -1;
 const TOO_COMPLEX = -2;
 const NEWLINE = 10;
 
-// Types of stack entries. Each entry is three numbers [kind, a, b]. SHRINK and EXTEND have a fourth one
-// before them: the limit for the length of the run.
-/** a = instruction, b = offset. */
+// Types of stack entries. Each entry is five numbers: kind, instruction, offset, limit, and the length of the trail.
+/** Continues with the instruction at the offset. */
 const TRY = 0;
-/** a = slot, b = its old value. */
-const RESTORE = 1;
-/** a = run instruction, b = end of the length tried last. The next try is one byte shorter, down to the limit. */
-const SHRINK = 2;
+/** The instruction is a run, and the offset is the end of its last try. The next one is shorter, down to the limit. */
+const SHRINK = 1;
 /** The same, but the next try is one byte longer, up to the limit. */
-const EXTEND = 3;
+const EXTEND = 2;
+
+/** A table of pairs becomes an array when it has this many entries, unless that array would be too long. */
+const SPARSE_PAIRS_MAX = 256;
+const DENSE_PAIRS_MAX = 6_000_000;
 
 export type MatchOutcome = 'match' | 'no-match' | 'too-complex';
 
+/** A number for each pair of an instruction and an offset, at first 0. */
+class PairTable {
+  private readonly sparse = new Map<number, number>();
+  private dense: Int32Array | null = null;
+  private readonly pairCount: number;
+
+  constructor(pairCount: number) {
+    this.pairCount = pairCount;
+  }
+
+  get(pair: number): number {
+    return this.dense === null ? (this.sparse.get(pair) ?? 0) : this.dense[pair]!;
+  }
+
+  set(pair: number, value: number): void {
+    if (this.dense !== null) this.dense[pair] = value;
+    else if (this.sparse.set(pair, value).size === SPARSE_PAIRS_MAX && this.pairCount <= DENSE_PAIRS_MAX) {
+      this.dense = new Int32Array(this.pairCount);
+      for (const [known, knownValue] of this.sparse) this.dense[known] = knownValue;
+    }
+  }
+}
+
 export class Matcher {
+  stepsLeft: number;
   private readonly instructions: readonly Instruction[];
   private readonly subject: Buffer;
   private readonly slots: Int32Array;
   private readonly isMemoised: boolean;
-  /** (instruction, offset) as one number -> the run that tried it last. */
-  private readonly tried = new Map<number, number>();
-  /** (part, offset) -> where the part ended, or FAILED. */
-  private readonly parts = new Map<number, number>();
+  /** For a split or a run: the run of `match` that tried it last. For a part: its end, less TOO_COMPLEX. */
+  private readonly memo: PairTable;
+  /** The alternatives of all active runs of `match`, up to `top`. */
+  private readonly stack: number[] = [];
+  private top = 0;
+  /** Each change of a slot, as the slot and its former value. Backtracking undoes them. */
+  private readonly trail: number[] = [];
   private runs = 0;
-  private stepsLeft: number;
 
   constructor(program: Program, subject: Buffer, stepsMax: number) {
     this.instructions = program.instructions;
     this.subject = subject;
     this.slots = new Int32Array(program.slots).fill(-1);
     this.isMemoised = program.slots === 0;
+    this.memo = new PairTable(program.instructions.length * (subject.length + 1));
     this.stepsLeft = stepsMax;
   }
 
@@ -60,25 +88,46 @@ export class Matcher {
     return 'no-match';
   }
 
-  /** @returns the end of the match of the program (or part) that begins at `first`, FAILED or TOO_COMPLEX. */
+  /**
+   * After a failure, the slots are unchanged.
+   * @returns the end of the match of the program (or part) that begins at `first`, FAILED or TOO_COMPLEX.
+   */
   private match(first: number, start: number, run: number): number {
-    const stack: number[] = [TRY, first, start];
-    while (stack.length > 0) {
-      const b = stack.pop()!;
-      const a = stack.pop()!;
-      const kind = stack.pop()!;
-      if (kind === RESTORE) {
-        this.slots[a] = b;
-        continue;
-      }
-      const end = kind === TRY ? this.proceed(a, b, run, stack) : this.proceedRun(kind, a, b, run, stack);
-      if (end !== FAILED) return end;
+    const { stack, top: bottom } = this;
+    const trailLength = this.trail.length;
+    let end = this.proceed(first, start, run);
+    while (end === FAILED && this.top > bottom) {
+      this.top -= 5;
+      const { top } = this;
+      this.undo(stack[top + 4]!);
+      if (stack[top] === TRY) end = this.proceed(stack[top + 1]!, stack[top + 2]!, run);
+      else end = this.proceedRun(stack[top]!, stack[top + 1]!, stack[top + 2]!, stack[top + 3]!, run);
     }
-    return FAILED;
+    this.top = bottom;
+    if (end === FAILED) this.undo(trailLength);
+    return end;
+  }
+
+  private push(kind: number, pc: number, at: number, limit: number): void {
+    const { stack, top } = this;
+    stack[top] = kind;
+    stack[top + 1] = pc;
+    stack[top + 2] = at;
+    stack[top + 3] = limit;
+    stack[top + 4] = this.trail.length;
+    this.top += 5;
+  }
+
+  private undo(trailLength: number): void {
+    const { trail, slots } = this;
+    while (trail.length > trailLength) {
+      const value = trail.pop()!;
+      slots[trail.pop()!] = value;
+    }
   }
 
   /** Executes instructions from (pc, at) until the end or a failure. Alternatives are pushed onto the stack. */
-  private proceed(pc: number, at: number, run: number, stack: number[]): number {
+  private proceed(pc: number, at: number, run: number): number {
     for (;;) {
       if (--this.stepsLeft < 0) return TOO_COMPLEX;
       const instruction = this.instructions[pc]!;
@@ -92,7 +141,7 @@ export class Matcher {
           break;
         case 'split':
           if (this.wasTried(pc, at, run)) return FAILED;
-          stack.push(TRY, instruction.second, at);
+          this.push(TRY, instruction.second, at, 0);
           pc = instruction.first;
           break;
         case 'jump':
@@ -100,13 +149,13 @@ export class Matcher {
           break;
         case 'run': {
           if (this.wasTried(pc, at, run)) return FAILED;
-          at = this.startRun(instruction, pc, at, stack);
+          at = this.startRun(instruction, pc, at);
           if (at < 0) return at;
           pc++;
           break;
         }
         case 'part':
-          at = this.runPart(instruction, pc, at, stack);
+          at = this.runPart(instruction, pc, at);
           if (at < 0) return at;
           pc = instruction.to;
           break;
@@ -114,7 +163,7 @@ export class Matcher {
           pc = this.slots[instruction.slot] === at ? instruction.to : pc + 1;
           break;
         default:
-          at = this.executeRare(instruction, at, stack);
+          at = this.executeRare(instruction, at);
           if (at < 0) return at;
           pc++;
       }
@@ -124,8 +173,8 @@ export class Matcher {
   private wasTried(pc: number, at: number, run: number): boolean {
     if (!this.isMemoised) return false;
     const key = pc * (this.subject.length + 1) + at;
-    if (this.tried.get(key) === run) return true;
-    this.tried.set(key, run);
+    if (this.memo.get(key) === run) return true;
+    this.memo.set(key, run);
     return false;
   }
 
@@ -133,7 +182,7 @@ export class Matcher {
    * Matches a run with its preferred length, and pushes an entry for the other lengths.
    * @returns the offset after the run, or FAILED.
    */
-  private startRun(instruction: Instruction & { op: 'run' }, pc: number, start: number, stack: number[]): number {
+  private startRun(instruction: Instruction & { op: 'run' }, pc: number, start: number): number {
     const { set, min, max, isLazy } = instruction;
     const wanted = isLazy ? min : max < 0 ? this.subject.length : max;
     const last = Math.min(this.subject.length, start + wanted);
@@ -144,68 +193,49 @@ export class Matcher {
     if (at - start < min) return FAILED;
     // One entry represents all other lengths: SHRINK counts down to start + min, EXTEND counts up to start +
     // max.
-    if (!isLazy && at - start > min) stack.push(start + min, SHRINK, pc, at);
-    if (isLazy && (max < 0 || at - start < max))
-      stack.push(max < 0 ? this.subject.length : start + max, EXTEND, pc, at);
+    if (!isLazy && at - start > min) this.push(SHRINK, pc, at, start + min);
+    if (isLazy && (max < 0 || at - start < max)) this.push(EXTEND, pc, at, max < 0 ? this.subject.length : start + max);
     return at;
   }
 
   /** Continues with the next length of a run. */
-  private proceedRun(kind: number, pc: number, at: number, run: number, stack: number[]): number {
-    const limit = stack.pop()!;
+  private proceedRun(kind: number, pc: number, at: number, limit: number, run: number): number {
     if (kind === SHRINK) {
       const shorter = at - 1;
-      if (shorter > limit) stack.push(limit, SHRINK, pc, shorter);
-      return this.proceed(pc + 1, shorter, run, stack);
+      if (shorter > limit) this.push(SHRINK, pc, shorter, limit);
+      return this.proceed(pc + 1, shorter, run);
     }
     const instruction = this.instructions[pc]!;
     if (instruction.op !== 'run' || at >= limit || at >= this.subject.length) return FAILED;
     if (instruction.set[this.subject[at]!] === 0) return FAILED;
     const longer = at + 1;
-    stack.push(limit, EXTEND, pc, longer);
-    return this.proceed(pc + 1, longer, run, stack);
+    this.push(EXTEND, pc, longer, limit);
+    return this.proceed(pc + 1, longer, run);
   }
 
   /** @returns the offset at which to continue, FAILED or TOO_COMPLEX. */
-  private runPart(instruction: Instruction & { op: 'part' }, pc: number, at: number, stack: number[]): number {
-    const end = this.partEnd(pc, at, stack, instruction.kind);
+  private runPart(instruction: Instruction & { op: 'part' }, pc: number, at: number): number {
+    const end = this.partEnd(pc, at);
     if (end === TOO_COMPLEX) return TOO_COMPLEX;
     if (instruction.kind === 'atomic') return end;
     return (end === FAILED) === (instruction.kind === 'not') ? at : FAILED;
   }
 
-  private partEnd(pc: number, at: number, stack: number[], kind: 'look' | 'not' | 'atomic'): number {
+  /** If the part matches, its groups stay set until the matcher backtracks. */
+  private partEnd(pc: number, at: number): number {
+    if (!this.isMemoised) return this.match(pc + 1, at, ++this.runs);
     const key = pc * (this.subject.length + 1) + at;
-    if (this.isMemoised) {
-      const known = this.parts.get(key);
-      if (known !== undefined) return known;
-      const end = this.match(pc + 1, at, ++this.runs);
-      this.parts.set(key, end);
-      return end;
-    }
-    const before = Int32Array.from(this.slots);
+    const known = this.memo.get(key);
+    if (known !== 0) return known + TOO_COMPLEX;
     const end = this.match(pc + 1, at, ++this.runs);
-    this.settleSlots(before, end >= 0 && kind !== 'not', stack);
+    this.memo.set(key, end - TOO_COMPLEX);
     return end;
   }
 
-  /** Handles the groups that were set in a part. If the part matched, they stay set until the matcher backtracks. */
-  private settleSlots(before: Int32Array, areKept: boolean, stack: number[]): void {
-    for (let slot = 0; slot < before.length; slot++) {
-      if (this.slots[slot] === before[slot]) continue;
-      if (areKept) stack.push(RESTORE, slot, before[slot]!);
-      else this.slots[slot] = before[slot]!;
-    }
-  }
-
-  private executeRare(
-    instruction: Instruction & { op: 'save' | 'back' | 'assert' | 'reference' },
-    at: number,
-    stack: number[],
-  ): number {
+  private executeRare(instruction: Instruction & { op: 'save' | 'back' | 'assert' | 'reference' }, at: number): number {
     switch (instruction.op) {
       case 'save':
-        stack.push(RESTORE, instruction.slot, this.slots[instruction.slot]!);
+        this.trail.push(instruction.slot, this.slots[instruction.slot]!);
         this.slots[instruction.slot] = at;
         return at;
       case 'back':

@@ -46,6 +46,15 @@ export function compileProgram(
   return new ProgramWriter(hasBackReferences ? groups : -1, patternBytes).compile(node);
 }
 
+/** Every instruction has the fields of all kinds. The matcher is several times faster with objects of one shape. */
+function allFields(): object {
+  // biome-ignore format: a table
+  return {
+    op: '', set: null, min: 0, max: 0, isLazy: false, first: 0, second: 0, to: 0, slot: 0, bytes: 0,
+    assertion: '', kind: '', groups: null, ignoresCase: false,
+  };
+}
+
 class ProgramWriter {
   private readonly instructions: Instruction[] = [];
   private readonly keepsGroups: boolean;
@@ -67,8 +76,9 @@ class ProgramWriter {
 
   private add<I extends Instruction>(instruction: I): I {
     if (this.instructions.length >= PROGRAM_LENGTH_MAX) throw this.tooLarge();
-    this.instructions.push(instruction);
-    return instruction;
+    const whole = Object.assign(allFields(), instruction);
+    this.instructions.push(whole);
+    return whole;
   }
 
   private tooLarge(): PatternSyntaxError {

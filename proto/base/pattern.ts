@@ -32,6 +32,8 @@ export interface PatternError {
 export interface Pattern {
   readonly type: 'pattern';
   readonly text: string;
+  /** The steps that the last `test` took. */
+  readonly lastStepCount: number;
   /**
    * Returns `too-complex` if the result is unknown after `stepsMax` steps. The caller decides what that
    * means, and reports it.
@@ -42,6 +44,7 @@ export interface Pattern {
 class CompiledPattern implements Pattern {
   readonly type = 'pattern';
   readonly text: string;
+  lastStepCount = 0;
   private readonly program: Program;
   /**
    * Fast path for `.*`, the permission that most users have. It is checked for every queue that is declared
@@ -57,7 +60,10 @@ class CompiledPattern implements Pattern {
 
   test(subject: string, stepsMax: number = STEPS_MAX_DEFAULT): MatchOutcome {
     if (this.matchesAll && stepsMax >= STEPS_OF_ALL + UTF8_BYTES_MAX * subject.length) return 'match';
-    return new Matcher(this.program, Buffer.from(subject, 'utf8'), stepsMax).search();
+    const matcher = new Matcher(this.program, Buffer.from(subject, 'utf8'), stepsMax);
+    const outcome = matcher.search();
+    this.lastStepCount = stepsMax - matcher.stepsLeft;
+    return outcome;
   }
 }
 
