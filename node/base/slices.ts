@@ -45,6 +45,15 @@ export class Slices {
     this.endsMs = performance.now() + SLICE_MS;
   }
 
+  /** Runs a generator to its end, and returns its result. It may pause at each `yield`. */
+  async run<T>(steps: Generator<void, T>): Promise<T> {
+    for (;;) {
+      await this.pause();
+      const next = steps.next();
+      if (next.done === true) return next.value;
+    }
+  }
+
   async *batches<T>(list: readonly T[], size = STEP_COUNT): AsyncGenerator<T[]> {
     for (let at = 0; at < list.length; at += size) {
       await this.pause();

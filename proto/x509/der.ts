@@ -29,7 +29,11 @@ export interface DerValue {
 
 /** Returns the values that follow one another in `bytes`. @throws MalformedDer */
 export function derValues(bytes: Buffer): readonly DerValue[] {
-  const values: DerValue[] = [];
+  return [...eachDerValue(bytes)];
+}
+
+/** The same for a long list, which is read only as far as the caller asks. */
+export function* eachDerValue(bytes: Buffer): Generator<DerValue> {
   for (let at = 0; at < bytes.length; ) {
     const tag = bytes[at]!;
     let length = bytes[at + 1] ?? 0x80;
@@ -41,10 +45,9 @@ export function derValues(bytes: Buffer): readonly DerValue[] {
       at += lengthBytes;
     }
     if (at + length > bytes.length) throw new MalformedDer('a value is cut off');
-    values.push({ tag, content: bytes.subarray(at, at + length) });
+    yield { tag, content: bytes.subarray(at, at + length) };
     at += length;
   }
-  return values;
 }
 
 /** Returns the values inside a constructed value. @throws MalformedDer if it has another tag */

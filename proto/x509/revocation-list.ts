@@ -5,7 +5,7 @@
  * Source: RFC 5280, sections 4.2.1.13, 5 and 6.3.
  */
 import { distinguishedName } from './certificate-names.ts';
-import { type DerValue, derChildren, derValues, MalformedDer, objectIdText, Tag } from './der.ts';
+import { type DerValue, derChildren, derValues, eachDerValue, MalformedDer, objectIdText, Tag } from './der.ts';
 
 export interface RevocationList {
   readonly issuer: string;
@@ -44,6 +44,8 @@ interface Extension {
   readonly value: DerValue | undefined;
 }
 
+export const ENTRIES_PER_STEP = 250;
+
 const DISTRIBUTION_POINTS = '2.5.29.31';
 const ISSUING_POINT = '2.5.29.28';
 const REASON = '2.5.29.21';
@@ -52,8 +54,8 @@ const REMOVE_FROM_LIST = 8;
 const RSA_PSS = '1.2.840.113549.1.1.10';
 const SHA1 = '1.3.14.3.2.26';
 
-/** @throws MalformedDer */
-export function revocationList(der: Buffer): RevocationList {
+/** Yields after every `ENTRIES_PER_STEP` certificates, so that the event loop can run. @throws MalformedDer */
+export function* readRevocationList(der: Buffer): Generator<void, RevocationList> {
   const [list] = derValues(der);
   const [signed, algorithm, signature] = derChildren(list, Tag.sequence);
   if (list === undefined || signature?.tag !== Tag.bits) throw new MalformedDer('expected a signature');
@@ -61,7 +63,9 @@ export function revocationList(der: Buffer): RevocationList {
   const [, issuer, issuedAt, ...rest] = fields[0]?.tag === Tag.integer ? fields.slice(1) : fields;
   const expiresAt = rest.find(({ tag }) => tag === Tag.utcTime || tag === Tag.generalTime);
   const serials = new Set<string>();
-  for (const entry of childrenAt(rest, Tag.sequence)) {
+  let count = 0;
+  for (const entry of eachDerValue(rest.find(({ tag }) => tag === Tag.sequence)?.content ?? Buffer.alloc(0))) {
+    if (++count % ENTRIES_PER_STEP === 0) yield;
     const [serial, , extensions] = derChildren(entry, Tag.sequence);
     const reason = extensionsIn(extensions).find(({ id }) => id === REASON)?.value?.content[0];
     if (reason !== REMOVE_FROM_LIST) serials.add(serialText(serial));

@@ -7,7 +7,8 @@
 import { errorText } from '../../../proto/base/error-text.ts';
 import { MalformedDer } from '../../../proto/x509/der.ts';
 import { pemBlocks } from '../../../proto/x509/pem.ts';
-import { type RevocationList, revocationList } from '../../../proto/x509/revocation-list.ts';
+import { type RevocationList, readRevocationList } from '../../../proto/x509/revocation-list.ts';
+import { Slices } from '../../base/slices.ts';
 import type { CrlSource } from '../../config/settings/tls-revocation.ts';
 import { TlsFault } from './tls-files.ts';
 import { WatchedDirectory } from './watched-directory.ts';
@@ -82,7 +83,7 @@ export class CrlSources {
     download.dueMs = Infinity;
     try {
       const bytes = await bytesAt(url, this.timeoutMs ?? 0);
-      if (download.bytes?.equals(bytes) !== true) Object.assign(download, { lists: listsIn(bytes), bytes });
+      if (download.bytes?.equals(bytes) !== true) Object.assign(download, { lists: await listsIn(bytes), bytes });
       download.fault = null;
       download.dueMs = this.wallMs() + DOWNLOAD_EVERY_MS;
     } catch (error) {
@@ -107,11 +108,14 @@ async function bytesAt(url: string, timeoutMs: number): Promise<Buffer> {
 }
 
 /** Returns the lists in PEM or DER, at least one. @throws Error */
-function listsIn(bytes: Buffer): readonly RevocationList[] {
+async function listsIn(bytes: Buffer): Promise<readonly RevocationList[]> {
   const blocks = pemBlocks(bytes).filter(({ label }) => label === 'X509 CRL');
   const ders = blocks.length === 0 ? [bytes] : blocks.map(({ base64 }) => Buffer.from(base64, 'base64'));
+  const slices = new Slices();
+  const lists: RevocationList[] = [];
   try {
-    return ders.map(revocationList);
+    for (const der of ders) lists.push(await slices.run(readRevocationList(der)));
+    return lists;
   } catch (error) {
     if (!(error instanceof MalformedDer)) throw error;
     throw new Error(`expected a complete revocation list in PEM or DER format (${error.message})`, { cause: error });
@@ -119,9 +123,9 @@ function listsIn(bytes: Buffer): readonly RevocationList[] {
 }
 
 /** A directory may also contain certificates and the files of an authority. These are skipped. */
-function listsInFile(bytes: Buffer, file: string): readonly RevocationList[] {
+async function listsInFile(bytes: Buffer, file: string): Promise<readonly RevocationList[]> {
   try {
-    return listsIn(bytes);
+    return await listsIn(bytes);
   } catch (error) {
     if (!/(\.crl|\.r\d+|crl\.(pem|der))$/i.test(file) && !bytes.includes('X509 CRL')) return [];
     throw new TlsFault(`${file} can't be used: ${errorText(error)}`, error);

@@ -13,7 +13,7 @@ export interface DirectoryOptions<Item> {
   /** If true, the items of a file stay in use while it, or the directory, can't be read. */
   readonly keepsOldItems: boolean;
   /** @throws Error that names the file */
-  parse(bytes: Buffer, file: string): readonly Item[];
+  parse(bytes: Buffer, file: string): readonly Item[] | Promise<readonly Item[]>;
 }
 
 interface ParsedFile<Item> {
@@ -66,6 +66,6 @@ export class WatchedDirectory<Item> {
     if (status.size > fileBytesMax) {
       throw new TlsFault(`${path} has ${status.size} bytes, expected at most ${fileBytesMax}`);
     }
-    return { stamp, items: parse(await readFile(path), path) };
+    return { stamp, items: await parse(await readFile(path), path) };
   }
 }

@@ -2,7 +2,7 @@
 import { X509Certificate } from 'node:crypto';
 import { certificateNames } from '../../../proto/x509/certificate-names.ts';
 import { MalformedDer } from '../../../proto/x509/der.ts';
-import { revocableCertificate, revocationList } from '../../../proto/x509/revocation-list.ts';
+import { type RevocationList, readRevocationList, revocableCertificate } from '../../../proto/x509/revocation-list.ts';
 import { certificates as samples } from '../../cluster/transport/support/tls-certificates.ts';
 import { REFUSED, refusedOr, type Target } from '../core/target.ts';
 
@@ -39,6 +39,13 @@ NDVaFw0yNjEyMjcyMjU2NDVaMCIwIAIBChcNMjAwMTAxMDAwMDAwWjAMMAoGA1Ud
 FQQDCgEBoCMwITAfBgNVHRwBAf8EFTAToA6gDIYKaHR0cDovL2EvYoEB/zAKBggq
 hkjOPQQDAgNJADBGAiEAgsTk9dR81kVYarrmf8WEZgPrBsEotY+oHKGfJpl5Dt4C
 IQC1wLSus3F3BfAL4pxrSN1dE3NPFKK49ZG/6EXC9jjNVQ==`;
+
+function revocationList(der: Buffer): RevocationList {
+  for (const steps = readRevocationList(der); ; ) {
+    const next = steps.next();
+    if (next.done === true) return next.value;
+  }
+}
 
 export const revocationLists: Target = {
   ...certificates,
