@@ -39,6 +39,12 @@ interface CompiledPolicy {
   readonly pattern: Pattern | null;
 }
 
+/**
+ * Work that goes through many queues ends its turn after this many steps of patterns, which take a few milliseconds.
+ * One name can take 100,000 steps for each policy.
+ */
+export const POLICY_STEPS_PER_TURN = 100_000;
+
 /** Limits for which the lower value applies. */
 const LOWER_WINS: ReadonlySet<string> = new Set([
   'message-ttl',
@@ -70,6 +76,8 @@ const OPERATOR_WINS: ReadonlySet<string> = new Set([
 const MODES_BY_REACH: readonly unknown[] = ['all', 'exactly', 'nodes'];
 
 export class PolicyMatcher {
+  /** The steps that all matches have taken. */
+  stepCount = 0;
   private readonly policies: readonly CompiledPolicy[];
   private readonly operatorPolicies: readonly CompiledPolicy[];
 
@@ -81,14 +89,31 @@ export class PolicyMatcher {
 
   /** Returns all policies that match, in the order in which they are tried. Ignores operator policies. */
   matchingPolicies(subject: PolicySubject): readonly PolicyDefinition[] {
-    return this.policies.flatMap((policy) => firstMatch([policy], subject, []) ?? []);
+    return this.policies.flatMap((policy) => this.firstMatch([policy], subject, []) ?? []);
   }
 
   effectivePolicy(subject: PolicySubject): EffectivePolicy {
     const tooComplex: string[] = [];
-    const policy = firstMatch(this.policies, subject, tooComplex);
-    const operatorPolicy = subject.kind === 'queue' ? firstMatch(this.operatorPolicies, subject, tooComplex) : null;
+    const policy = this.firstMatch(this.policies, subject, tooComplex);
+    const operatorPolicy =
+      subject.kind === 'queue' ? this.firstMatch(this.operatorPolicies, subject, tooComplex) : null;
     return { policy, operatorPolicy, definition: merged(policy, operatorPolicy), tooComplex };
+  }
+
+  private firstMatch(
+    policies: readonly CompiledPolicy[],
+    subject: PolicySubject,
+    tooComplex: string[],
+  ): PolicyDefinition | null {
+    if (subject.kind === 'queue' && isInternalQueue(subject)) return null;
+    for (const { policy, pattern } of policies) {
+      if (pattern === null || !isMeantFor(policy, subject)) continue;
+      const outcome = pattern.test(subject.name);
+      this.stepCount += pattern.lastStepCount;
+      if (outcome === 'match') return policy;
+      if (outcome === 'too-complex') tooComplex.push(policy.name);
+    }
+    return null;
   }
 }
 
@@ -103,21 +128,6 @@ function compiled(policies: Iterable<PolicyDefinition>): readonly CompiledPolicy
 function byPriorityThenName(a: PolicyDefinition, b: PolicyDefinition): number {
   if (a.priority !== b.priority) return b.priority - a.priority;
   return a.name < b.name ? -1 : a.name > b.name ? 1 : 0;
-}
-
-function firstMatch(
-  policies: readonly CompiledPolicy[],
-  subject: PolicySubject,
-  tooComplex: string[],
-): PolicyDefinition | null {
-  if (subject.kind === 'queue' && isInternalQueue(subject)) return null;
-  for (const { policy, pattern } of policies) {
-    if (pattern === null || !isMeantFor(policy, subject)) continue;
-    const outcome = pattern.test(subject.name);
-    if (outcome === 'match') return policy;
-    if (outcome === 'too-complex') tooComplex.push(policy.name);
-  }
-  return null;
 }
 
 /** Returns whether the policy is for this kind of object. For a stream, its keys count too. */

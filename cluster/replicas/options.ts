@@ -38,6 +38,8 @@ export interface ReplicationLiveness {
 
 /** Implemented by MetadataPolicySource. */
 export interface QueuePolicies {
+  /** The steps that patterns have taken so far. */
+  readonly stepCount: number;
   /** Returns the merged settings of policy and operator policy, or null if none applies. */
   ofQueue(queue: QueueDefinition): Readonly<Record<string, unknown>> | null;
 }

@@ -13,15 +13,17 @@ import { type MoveLeader, type SetReplicas, together } from '../metadata/command
 import { type Change, type QueueDefinition, rowKey } from '../metadata/definitions.ts';
 import { membersOf } from '../metadata/members.ts';
 import type { PlacementNode } from '../metadata/placement.ts';
+import { POLICY_STEPS_PER_TURN } from '../metadata/policy-match.ts';
 import type { MetadataListener } from '../metadata-client.ts';
 import type { PlannedMove } from './leader-balance.ts';
-import type { ReplicationMetadata, ReplicationOptions } from './options.ts';
+import type { QueuePolicies, ReplicationMetadata, ReplicationOptions } from './options.ts';
 import type { QueuePlacement } from './queue-placement.ts';
 import { SecondCopies } from './second-copies.ts';
 import { SickLeaders } from './sick-leaders.ts';
 
 /** Maximum number of queues that are checked in one tick of 50 ms. */
 const PER_TICK = 250;
+const POLICY_STEPS_PER_TICK = 5 * POLICY_STEPS_PER_TURN;
 /** Maximum number of pending commands, each with at most `PER_TICK` changes. */
 const COMMANDS_MAX = 2;
 /** Time after which a dead node counts as lost, and its replicas are created elsewhere. */
@@ -40,6 +42,7 @@ export const REPLICA_MOVES_MAX = 8;
 export class PlacementController implements MetadataListener {
   private readonly metadata: ReplicationMetadata;
   private readonly placement: QueuePlacement;
+  private readonly policies: QueuePolicies;
   private readonly clock: Clock;
   private readonly askToMove: (moves: readonly PlannedMove[]) => void;
   private readonly sickLeaders: SickLeaders;
@@ -65,6 +68,7 @@ export class PlacementController implements MetadataListener {
   constructor(options: ReplicationOptions, askToMove: (moves: readonly PlannedMove[]) => void) {
     this.metadata = options.metadata;
     this.placement = options.placement;
+    this.policies = options.policies;
     this.clock = options.clock;
     this.askToMove = askToMove;
     this.sickLeaders = new SickLeaders(options, askToMove);
@@ -170,9 +174,10 @@ export class PlacementController implements MetadataListener {
     const keys: string[] = [];
     const nowMs = this.clock.monotonicMs();
     const nodes = this.placement.nodes();
+    const stepsMax = this.policies.stepCount + POLICY_STEPS_PER_TICK;
     let seen = 0;
     for (const key of this.waiting) {
-      if (++seen > PER_TICK) break;
+      if (++seen > PER_TICK || this.policies.stepCount >= stepsMax) break;
       // A change is pending, or the queue will be checked again later.
       if (this.underWay.has(key) || (this.moving.get(key) ?? 0) > nowMs) continue;
       this.waiting.delete(key);

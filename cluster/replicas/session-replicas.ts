@@ -12,6 +12,9 @@ const DEFAULT_REPLICAS = { 'ha-mode': 'exactly', 'ha-params': 3 };
 
 export function withSessionReplicas(policies: QueuePolicies): QueuePolicies {
   return {
+    get stepCount() {
+      return policies.stepCount;
+    },
     ofQueue: (queue) => {
       const policy = policies.ofQueue(queue);
       const isDefault = isSubscriptionQueue(queue) && policy?.['ha-mode'] === undefined;

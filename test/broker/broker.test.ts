@@ -180,6 +180,29 @@ test('a changed policy reaches every queue and alternate exchange of the vhost, 
   assert.ok('generation' in before && !publisher.isCurrent(before));
 });
 
+test('patterns that take all their steps are matched with one name in each turn, and with each name once', async () => {
+  const world = new World({ putRows: () => {} });
+  const session = world.session();
+  const names = Array.from({ length: 10 }, (_, i) => `${'a'.repeat(60)}${i}`);
+  for (const name of names) await session.declareQueue(queueRequest(name));
+  const shared = { vhost: '/', applyTo: 'queues', definition: { 'max-length': 7 } };
+  for (const policy of [
+    { ...shared, name: 'all', pattern: '.*', priority: 0 },
+    { ...shared, name: 'slow', pattern: '^(a+)+\\1$', priority: 1 },
+  ]) {
+    world.metadata.apply({ type: 'put-policy', isOperator: false, policy });
+  }
+  assert.equal(world.notes.length, 1);
+  assert.ok(world.endTurns() >= names.length - 1);
+  assert.equal(world.notes.length, names.length);
+  const { stepCount } = world.realPolicies;
+  for (const name of names) assert.equal(world.realPolicies.ofQueue(world.queue(name).definition)?.['max-length'], 7);
+  assert.equal(world.realPolicies.stepCount, stepCount);
+
+  world.metadata.apply({ type: 'delete-policy', isOperator: false, vhost: '/', name: 'all' });
+  assert.equal(world.realPolicies.ofQueue(world.queue(names[9]!).definition), null);
+});
+
 test('behaviour 150: listeners get the reason for an alarm once per change', () => {
   const { alarms } = new World().broker;
   const seen: (string | null)[] = [];

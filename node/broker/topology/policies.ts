@@ -5,6 +5,7 @@
  * the event loop. Another change during the update restarts it.
  */
 import type { ExchangeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { POLICY_STEPS_PER_TURN } from '../../../cluster/metadata/policy-match.ts';
 import { findField } from '../../../proto/amqp091/field-table.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { QueueDestination } from '../exchange/binding.ts';
@@ -13,6 +14,8 @@ import type { EffectivePolicy } from '../queue/settings/arguments.ts';
 import type { Vhost } from './vhost.ts';
 
 export interface PolicySource {
+  /** The steps that patterns have taken so far. */
+  readonly stepCount: number;
   ofQueue(definition: QueueDefinition): EffectivePolicy;
   ofExchange(definition: ExchangeDefinition): EffectivePolicy;
 }
@@ -60,29 +63,30 @@ export class Policies implements Flushable {
   }
 
   flush(): void {
+    const stepsMax = this.source.stepCount + POLICY_STEPS_PER_TURN;
     let left = REFRESHED_PER_TURN;
     for (const [vhost, refresh] of this.refreshes) {
-      left = refreshSome(refresh, left);
-      if (left === 0) break;
+      while (refreshNext(refresh)) {
+        if (--left > 0 && this.source.stepCount < stepsMax) continue;
+        this.turn.markDirty(this);
+        return;
+      }
       this.refreshes.delete(vhost);
     }
-    if (this.refreshes.size > 0) this.turn.markDirty(this);
   }
 }
 
-/** Updates up to `left` objects and returns the unused part of `left`. If the result is 0, more objects may remain. */
-function refreshSome(refresh: Refresh, left: number): number {
-  for (; left > 0; left--) {
-    const exchange = refresh.exchanges.next();
-    if (exchange.done !== true) {
-      refresh.target.refreshExchange(exchange.value);
-      continue;
-    }
-    const queue = refresh.queues.next();
-    if (queue.done === true) return left;
-    if (!queue.value.isGone) refresh.target.refreshQueue(queue.value);
+/** Updates one object. Returns false if none was left. */
+function refreshNext({ target, exchanges, queues }: Refresh): boolean {
+  const exchange = exchanges.next();
+  if (exchange.done !== true) {
+    target.refreshExchange(exchange.value);
+    return true;
   }
-  return 0;
+  const queue = queues.next();
+  if (queue.done === true) return false;
+  if (!queue.value.isGone) target.refreshQueue(queue.value);
+  return true;
 }
 
 /** Returns the alternate exchange from the arguments, otherwise from the policy, otherwise null. */

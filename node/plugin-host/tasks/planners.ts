@@ -1,11 +1,15 @@
 /** Calls the planners of plugins when the definitions change, and keeps the planned tasks equal to their results. */
-import type { Change } from '../../../cluster/metadata/definitions.ts';
+import type { Change, ExchangeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { CLUSTER_KEY } from '../../../cluster/metadata/keys.ts';
+import type { EffectivePolicy } from '../../../cluster/metadata/policy-match.ts';
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { compilePattern } from '../../../proto/base/pattern.ts';
 import type { NodeParts } from '../../admin/node-parts.ts';
 import type { ParameterCheck } from '../../admin/parameters/parameter-operations.ts';
+import { Slices } from '../../base/slices.ts';
 import type { Stop } from '../../base/stops.ts';
 import { publicExchange } from '../../broker/exchange/plugin-type.ts';
+import { isPluginPolicyKey } from '../../broker/topology/definition-problems.ts';
 import type * as api from '../../plugin-api/index.ts';
 import { parseUri } from '../links/uri.ts';
 import { thrownText } from '../plugin-run.ts';
@@ -13,6 +17,8 @@ import { taskKey } from './task-owner.ts';
 
 /** Collects changes, because each call of a planner reads all its definitions. */
 const DELAY_MS = 100;
+/** Policies that keep changing delay the planners only by this many passes over the objects. */
+const PASSES_MAX = 3;
 
 interface Planned {
   readonly plan: api.TaskPlan;
@@ -36,6 +42,7 @@ export class Planners {
   private timer: NodeJS.Timeout | null = null;
   /** True if a policy has a key that a planner has asked for. */
   private dependsOnObjects = false;
+  private hasNewPolicies = true;
 
   constructor(addTask: Planners['addTask']) {
     this.addTask = addTask;
@@ -63,13 +70,34 @@ export class Planners {
 
   onChanges(changes: readonly Change[]): void {
     for (const { table, before, after } of changes) {
+      if (table === 'policies' || table === 'operatorPolicies') this.hasNewPolicies = true;
       const isObject = table === 'exchanges' || (table === 'queues' && before?.id !== after?.id);
       if (isObject ? this.dependsOnObjects : ['parameters', 'policies', 'cluster'].includes(table)) this.schedule();
     }
   }
 
   private schedule(): void {
-    this.timer ??= setTimeout(() => this.flush(), DELAY_MS).unref();
+    this.timer ??= setTimeout(() => this.prepareAndFlush(), DELAY_MS).unref();
+  }
+
+  /**
+   * A planner gets all its objects in one step. So their policies are matched in slices before, and the source of the
+   * policies keeps the results that took long.
+   */
+  private async prepareAndFlush(): Promise<void> {
+    const { node } = this;
+    for (let passCount = 0; node !== null && this.hasNewPolicies && passCount < PASSES_MAX; passCount++) {
+      this.hasNewPolicies = false;
+      const { view } = node.metadata;
+      const slices = new Slices();
+      for (const vhost of vhostsWith(view, isPluginPolicyKey)) {
+        for (const row of [...view.exchangesOf(vhost), ...view.queuesOf(vhost)]) {
+          policiesOf(row, node);
+          if (slices.isOver) await slices.pause();
+        }
+      }
+    }
+    this.flush();
   }
 
   /** Applies the changes that are waiting. */
@@ -102,6 +130,8 @@ export class Planners {
 
   private definitionsOf(node: NodeParts): api.Definitions {
     const { view } = node.metadata;
+    // A planner may ask the same for each of its objects.
+    const verdicts = new Map<string, boolean>();
     return {
       clusterName: view.get('cluster', CLUSTER_KEY)?.name ?? '',
       parameters: (component) =>
@@ -125,23 +155,24 @@ export class Planners {
         return { shown, vhost };
       },
       matches: (pattern, text) => {
-        const compiled = compilePattern(pattern);
-        if (compiled.type === 'error') throw new Error(`invalid regular expression: ${compiled.message}`);
-        return compiled.test(text) === 'match';
+        const key = JSON.stringify([pattern, text]);
+        if (!verdicts.has(key)) verdicts.set(key, isMatch(pattern, text));
+        return verdicts.get(key)!;
       },
     };
   }
 
-  private withPolicy({ metadata: { view }, policies }: NodeParts, keys: readonly string[]): api.PolicyObject[] {
+  private withPolicy(node: NodeParts, keys: readonly string[]): api.PolicyObject[] {
+    const { view } = node.metadata;
     const hasKey = ({ definition }: { definition: object }): boolean => keys.some((key) => key in definition);
-    const vhosts = new Set([...view.rows('policies')].filter(hasKey).map(({ vhost }) => vhost));
+    const vhosts = vhostsWith(view, (key) => keys.includes(key));
     this.dependsOnObjects ||= vhosts.size > 0;
     const objects: api.PolicyObject[] = [];
     for (const vhost of vhosts) {
       for (const row of [...view.exchangesOf(vhost), ...view.queuesOf(vhost)]) {
         const isExchange = 'isInternal' in row;
         if (isExchange ? row.isInternal || row.name === '' : row.isExclusive) continue;
-        const { policy } = isExchange ? policies.namesOfExchange(row) : policies.namesOfQueue(row);
+        const { policy } = policiesOf(row, node);
         if (policy === null || !hasKey(policy)) continue;
         const { type, isDurable, isAutoDelete } = row;
         const kind = isExchange ? 'exchange' : 'queue';
@@ -151,4 +182,19 @@ export class Planners {
     }
     return objects;
   }
+}
+
+function vhostsWith(view: MetadataView, isWanted: (policyKey: string) => boolean): Set<string> {
+  const policies = [...view.rows('policies')].filter(({ definition }) => Object.keys(definition).some(isWanted));
+  return new Set(policies.map(({ vhost }) => vhost));
+}
+
+function policiesOf(row: ExchangeDefinition | QueueDefinition, { policies }: NodeParts): EffectivePolicy {
+  return 'isInternal' in row ? policies.namesOfExchange(row) : policies.namesOfQueue(row);
+}
+
+function isMatch(pattern: string, text: string): boolean {
+  const compiled = compilePattern(pattern);
+  if (compiled.type === 'error') throw new Error(`invalid regular expression: ${compiled.message}`);
+  return compiled.test(text) === 'match';
 }

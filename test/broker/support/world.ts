@@ -102,6 +102,7 @@ export class FakeRights implements Rights {
 }
 
 export class FakePolicies implements PolicySource {
+  readonly stepCount = 0;
   readonly byName = new Map<string, EffectivePolicy>();
 
   ofQueue({ name }: { readonly name: string }): EffectivePolicy {
@@ -162,6 +163,8 @@ export class World {
   /** The broker's log messages. */
   readonly notes: string[] = [];
   readonly broker: Broker;
+  /** Matches the policies of the metadata. The broker uses it instead of `policies` if there is `putRows`. */
+  readonly realPolicies: MetadataPolicySource;
   /** The context that the broker passes to each queue. */
   context: QueueContext | null = null;
   knownToStore: ReadonlySet<number> | null = null;
@@ -182,6 +185,7 @@ export class World {
     options.putRows?.(this.metadata.view);
     this.metadata.view.takeChanges();
     const policies = new MetadataPolicySource(this.metadata.view, (text) => this.notes.push(text));
+    this.realPolicies = policies;
     this.metadata.subscribe(policies);
     this.broker = new Broker({
       clock: this.clock,

@@ -57,7 +57,7 @@ test('a restarted replica does not lead while the member that has kept running i
 
 test('a policy gives replicas only with the feature, and never to a queue that ends with its connection', () => {
   const w = world();
-  const placement = new QueuePlacement(w.state, { ofQueue: () => ({ 'ha-mode': 'all' }) });
+  const placement = new QueuePlacement(w.state, { stepCount: 0, ofQueue: () => ({ 'ha-mode': 'all' }) });
   const owner = { nodeId: 'A', incarnation: 1, connectionId: null };
   const isMirrored = (changes = {}): boolean[] => {
     const definition = queue({ isDurable: false, owner, leader: 'A', ...changes });

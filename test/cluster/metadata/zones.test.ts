@@ -19,7 +19,8 @@ class World {
   readonly zones: string;
   readonly severities = new Map<string, Severity>();
   policy: Readonly<Record<string, unknown>> | null = { 'ha-mode': 'exactly', 'ha-params': 3 };
-  readonly placement = new QueuePlacement(this.metadata.view, { ofQueue: () => this.policy });
+  readonly policies = { stepCount: 0, ofQueue: () => this.policy };
+  readonly placement = new QueuePlacement(this.metadata.view, this.policies);
   private readonly controller: PlacementController;
 
   /** @param zones one letter for each of the nodes A, B, ...; a dash for a node without the tag */
@@ -36,7 +37,7 @@ class World {
       liveness: { isLeaseHeld: () => false },
       network: { subscribe() {} },
     };
-    const options = { metadata, placement, health, ...rest } as unknown as ReplicationOptions;
+    const options = { metadata, placement, policies: this.policies, health, ...rest } as unknown as ReplicationOptions;
     this.controller = new PlacementController(options, (moves) => {
       for (const { queueId, to } of moves) {
         const { epoch, replication, ...ref } = this.queues.find(({ id }) => id === queueId)!;

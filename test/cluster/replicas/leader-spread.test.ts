@@ -24,7 +24,7 @@ class World {
   constructor({ queues = 30, replicas = ALL, isSpreadingLeaders = true } = {}) {
     const { metadata } = this;
     for (let i = 0; i < queues; i++) metadata.declare(`q${i}`, replicas, replicas.length > 2 ? 2 : 1);
-    const policies = { ofQueue: () => this.definition };
+    const policies = { stepCount: 0, ofQueue: () => this.definition };
     const placement = new QueuePlacement(metadata.view, policies);
     metadata.subscribe(placement);
     const clock = { monotonicMs: () => this.nowMs, wallMs: () => 0 };

@@ -16,19 +16,36 @@ class World {
   readonly metadata = new HeldMetadata();
   definition: Definition = null;
   nowMs = 0;
-  readonly placement = new QueuePlacement(this.metadata.view, { ofQueue: () => this.definition });
+  stepsPerMatch = 0;
+  readonly policies = {
+    stepCount: 0,
+    ofQueue: () => {
+      this.policies.stepCount += this.stepsPerMatch;
+      return this.definition;
+    },
+  };
+  readonly placement = new QueuePlacement(this.metadata.view, this.policies);
   readonly asked: string[] = [];
   readonly controller: PlacementController;
 
   constructor() {
-    const { metadata, placement } = this;
+    const { metadata, placement, policies } = this;
     metadata.subscribe(placement);
     const clock = { monotonicMs: () => this.nowMs, wallMs: () => 0 };
     const health = { severityOf: () => 0 };
     const liveness = { isLeaseHeld: () => true };
     const network = { subscribe() {}, linkOf: () => 1 };
     const node = { nodeId: 'A' };
-    const options = { metadata, placement, clock, health, liveness, network, node } as unknown as ReplicationOptions;
+    const options = {
+      metadata,
+      placement,
+      policies,
+      clock,
+      health,
+      liveness,
+      network,
+      node,
+    } as unknown as ReplicationOptions;
     this.controller = new PlacementController(options, (moves) => {
       for (const { from, to } of moves) this.asked.push(`${from}>${to}`);
     });
@@ -80,6 +97,17 @@ describe('the controller', () => {
     assert.equal(world.replicasOf('q599')?.length, 1);
     world.tick(4);
     assert.equal(world.replicasOf('q599')?.length, 3);
+  });
+
+  test('checks fewer queues with each tick if their patterns take many steps', () => {
+    const world = new World();
+    for (let i = 0; i < 20; i++) world.metadata.declare(`q${i}`, ['A']);
+    world.stepsPerMatch = 100_000;
+    world.setPolicy({ 'ha-mode': 'all' });
+    world.tick();
+    assert.equal(world.policies.stepCount, 500_000);
+    world.tick(8);
+    assert.equal(world.replicasOf('q19')?.length, 3);
   });
 
   test('does nothing while this node is not the controller, and everything when it becomes the controller', () => {

@@ -15,6 +15,6 @@ for (const [claim, name, policy, expected] of [
   ['other queues have no replicas by default', 'orders', null, null],
 ] as const) {
   test(claim, () => {
-    assert.deepEqual(withSessionReplicas({ ofQueue: () => policy }).ofQueue(queue({ name })), expected);
+    assert.deepEqual(withSessionReplicas({ stepCount: 0, ofQueue: () => policy }).ofQueue(queue({ name })), expected);
   });
 }

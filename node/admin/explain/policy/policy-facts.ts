@@ -3,16 +3,14 @@
  * slices.
  */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { PolicyDefinition } from '../../../../cluster/metadata/definitions.ts';
 import type { EffectivePolicy, PolicySubject } from '../../../../cluster/metadata/policy-match.ts';
 import type { MetadataView } from '../../../../cluster/metadata-client.ts';
+import { patternSlices } from '../../../base/slices.ts';
 import type { PolicyNames } from '../../objects/policy-names.ts';
 import { ExaminedPolicy } from '../../objects/policy-verdict.ts';
 import type { ObjectList, OverruledObjects, PolicyState } from './explain-policy.ts';
 
-/** Number of objects that are examined before other work may run. */
-const PER_SLICE = 200;
 const NAMES_MAX = 10;
 
 class Names implements ObjectList {
@@ -56,17 +54,14 @@ export async function policyStateOf(
     }
   };
 
-  let count = 0;
-  const rest = async (): Promise<void> => {
-    if (++count % PER_SLICE === 0) await nextTurn();
-  };
+  const slices = await patternSlices();
   for (const queue of [...view.queuesOf(policy.vhost)]) {
     examine({ kind: 'queue', type: queue.type, name: queue.name }, policies.namesOfQueue(queue));
-    await rest();
+    await slices.pause();
   }
   for (const exchange of isOperator ? [] : [...view.exchangesOf(policy.vhost)]) {
     examine({ kind: 'exchange', name: exchange.name }, policies.namesOfExchange(exchange));
-    await rest();
+    await slices.pause();
   }
   const lists: OverruledObjects[] = [...overruled].map(([winner, { names, count: all, reason }]) => ({
     winner,
