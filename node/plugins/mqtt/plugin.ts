@@ -9,7 +9,7 @@ import { tcpPlans, webSocketPlans } from '../../network/ports/port-plans.ts';
 import type { BuiltIn, BuiltInHost, ClientProtocol, ServedNode } from '../../plugin-host/built-in.ts';
 import { alwaysOn } from '../../plugin-host/catalogue.ts';
 import { embedProtocol } from '../../plugin-host/embedding.ts';
-import { RETAINED_QUEUE } from './interfaces/retained.ts';
+import { FLUSH_SUBJECT, RETAINED_QUEUE } from './interfaces/retained.ts';
 import { retainedMethods } from './methods.ts';
 import { retainedMetrics } from './metrics.ts';
 import type { RetainedStore } from './retained/retained-store.ts';
@@ -35,6 +35,7 @@ export const mqtt: BuiltIn = {
 function serveRetained(node: ServedNode, host: BuiltInHost): OnDemand<RetainedStore> {
   const store = new OnDemand(async () => new (await import('./retained/retained-store.ts')).RetainedStore(node));
   node.questions?.serveAbout('retained', async (question) => (await store.get()).answer(question));
+  node.questions?.serveAbout(FLUSH_SUBJECT, (question) => store.loaded?.answerFlush(question) ?? null);
   node.broker.internalQueues.watchLeading(RETAINED_QUEUE, (queue) => void store.get().then((own) => own.lead(queue)));
   host.methods(retainedMethods(store.get));
   host.routes(async () => (await import('./routes.ts')).retainedRoutes(store.get));

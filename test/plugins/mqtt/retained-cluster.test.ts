@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { control, LocalCluster } from '../../clustered/support/local-cluster.ts';
+import { control, LocalCluster, PATIENT_CLUSTER } from '../../clustered/support/local-cluster.ts';
 import { freePort } from '../../support/broker/ports.ts';
 import { WarrenProcess } from '../../support/broker/warren-process.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
@@ -54,6 +54,34 @@ test('all nodes have the same retained messages, also after their leader is kill
     await control(restarted!, 'list_retained_messages'),
     `topic\tpayload_bytes\texpires_at\nlarge\t${LARGE.length}\t\nlast\t8\t\n`,
   );
+});
+
+test('while a topic changes all the time, no new subscriber on any node gets an older value after a newer one', async (t) => {
+  const nodes = await new LocalCluster(t).start(...PATIENT_CLUSTER);
+  await retain(await RawMqttClient.connect(nodes[0]!.ports.mqtt), { state: '0' });
+  const publisher = await RawMqttClient.connect(nodes[1]!.ports.mqtt);
+  let last = 0;
+  let isPublishing = true;
+  const lanes = Array.from({ length: 8 }, async () => {
+    while (isPublishing) await publisher.publish('state', String(++last), RETAIN);
+  });
+  try {
+    for (let i = 0; i < 12; i++) {
+      const client = await RawMqttClient.connect(nodes[i % 3]!.ports.mqtt, { clientId: `c${i}`, clean: i % 4 < 2 });
+      await client.subscribe('state', i % 2 === 0 ? 0 : 1);
+      const values: number[] = [];
+      while (values.length < 100) values.push(Number((await client.receive()).payload));
+      assert.deepEqual(
+        values,
+        values.toSorted((a, b) => a - b),
+      );
+      await client.unsubscribe('state');
+      await client.disconnect();
+    }
+  } finally {
+    isPublishing = false;
+    await Promise.all(lanes);
+  }
 });
 
 test('the retained messages of a single node survive kill -9, and get a replica on a node that joins', async (t) => {

@@ -14,10 +14,12 @@ import type { AlarmBoard, AlarmListener } from '../../../broker/alarms/alarm-boa
 import { PublishHold } from '../../../network/input/publish-hold.ts';
 import { INPUT_MS_PER_TURN } from '../../../network/input/reading-gate.ts';
 import type { MqttClient } from './client.ts';
-import { subscribe, unsubscribe } from './subscribing.ts';
+import { BATCH_MAX, subscribe, unsubscribe } from './subscribing.ts';
 
 /** Estimated memory of the backlog above which the socket is not read. */
 export const BACKLOG_BYTES_MAX = 128 * 1024;
+/** Further room for about 2,000 SUBSCRIBE and UNSUBSCRIBE packets. Some clients send one for each device at their start. */
+const FILTER_BYTES_MAX = 1024 * 1024;
 
 type ControlRequest = Subscribe | Unsubscribe | Disconnect | { readonly type: 'pubrel'; readonly packetId: number };
 
@@ -31,6 +33,8 @@ export class Requests implements Flushable, AlarmListener {
   private readonly backlog = new RingQueue<PublishView | ControlRequest>();
   /** Counted since the backlog was last empty. */
   private backlogBytes = 0;
+  /** The part of `backlogBytes` that belongs to SUBSCRIBE and UNSUBSCRIBE. */
+  private filterBytes = 0;
   /** The buffer of the last waiting publish. A publish keeps its whole buffer in memory. */
   private countedBuffer: Buffer | null = null;
   private isAwaiting = false;
@@ -51,8 +55,14 @@ export class Requests implements Flushable, AlarmListener {
 
   /** @throws MqttError */
   onRequest(request: ControlRequest): void {
-    if (this.isIdle) this.execute(request);
-    else this.defer(request, filterBytes(request));
+    if (this.isIdle) {
+      this.execute(request);
+      return;
+    }
+    const filters = filtersOf(request);
+    const bytes = filters.reduce((sum, filter) => sum + filter.length, 0);
+    if (filters.length > 0) this.filterBytes += MESSAGE_OVERHEAD_BYTES + bytes;
+    this.defer(request, bytes);
   }
 
   /** Continues at the end of the turn. Call it when a reason to wait has gone, or the input has ended. */
@@ -80,6 +90,7 @@ export class Requests implements Flushable, AlarmListener {
     if (!this.isIdle || connection.isEnded) return;
     const { input } = connection;
     this.backlogBytes = 0;
+    this.filterBytes = 0;
     this.countedBuffer = null;
     input.setWaitingBytes(0);
     input.resume('backlog');
@@ -96,7 +107,8 @@ export class Requests implements Flushable, AlarmListener {
     this.backlog.push(request);
     this.backlogBytes += MESSAGE_OVERHEAD_BYTES + bytes;
     const { input } = this.client.connection;
-    if (this.backlogBytes > BACKLOG_BYTES_MAX) input.pause('backlog', 'earlier requests');
+    const bytesMax = BACKLOG_BYTES_MAX + Math.min(this.filterBytes, FILTER_BYTES_MAX);
+    if (this.backlogBytes > bytesMax) input.pause('backlog', 'earlier requests');
     input.setWaitingBytes(this.backlogBytes);
   }
 
@@ -104,9 +116,9 @@ export class Requests implements Flushable, AlarmListener {
     const { clock } = this.client.context.node.broker;
     const untilMs = clock.monotonicMs() + INPUT_MS_PER_TURN;
     for (let next = this.backlog.peek(); next !== null && !this.isAwaiting; next = this.backlog.peek()) {
-      if (!(next instanceof PublishView)) this.execute(next);
-      else if (!this.tryPublish(next)) return;
+      if (next instanceof PublishView && !this.tryPublish(next)) return;
       this.backlog.shift();
+      if (!(next instanceof PublishView)) this.execute(next);
       this.hold.end();
       if (clock.monotonicMs() < untilMs) continue;
       this.proceed();
@@ -116,9 +128,25 @@ export class Requests implements Flushable, AlarmListener {
 
   private execute(request: ControlRequest): void {
     if (request.type === 'pubrel') this.client.exactlyOnce.onPubrel(request.packetId);
-    else if (request.type === 'subscribe') this.waitFor(subscribe(this.client, request));
-    else if (request.type === 'unsubscribe') this.waitFor(unsubscribe(this.client, request));
+    else if (request.type === 'subscribe') this.waitFor(subscribe(this.client, this.withFollowing(request)));
+    else if (request.type === 'unsubscribe') this.waitFor(unsubscribe(this.client, this.withFollowing(request)));
     else this.client.onDisconnect(request);
+  }
+
+  /** Returns a packet and those of its type that follow in the backlog, up to one that repeats a filter. */
+  private withFollowing<Packet extends Subscribe | Unsubscribe>(first: Packet): Packet[] {
+    const packets = [first];
+    const filters = new Set(filtersOf(first));
+    const isAlike = (next: PublishView | ControlRequest | null): next is Packet =>
+      next !== null && !(next instanceof PublishView) && next.type === first.type;
+    for (let next = this.backlog.peek(); isAlike(next) && filters.size < BATCH_MAX; next = this.backlog.peek()) {
+      const added = filtersOf(next);
+      if (added.some((filter) => filters.has(filter))) break;
+      for (const filter of added) filters.add(filter);
+      packets.push(next);
+      this.backlog.shift();
+    }
+    return packets;
   }
 
   /** Returns false if the publish has to wait. */
@@ -151,8 +179,7 @@ export class Requests implements Flushable, AlarmListener {
   }
 }
 
-function filterBytes(request: ControlRequest): number {
-  if (request.type === 'subscribe') return request.subscriptions.reduce((sum, { filter }) => sum + filter.length, 0);
-  if (request.type === 'unsubscribe') return request.filters.reduce((sum, filter) => sum + filter.length, 0);
-  return 0;
+function filtersOf(request: ControlRequest): readonly string[] {
+  if (request.type === 'subscribe') return request.subscriptions.map(({ filter }) => filter);
+  return request.type === 'unsubscribe' ? request.filters : [];
 }

@@ -1,5 +1,6 @@
 /**
  * Answers SUBSCRIBE and UNSUBSCRIBE. Each filter gets its own reason code, so a refused one does not affect the others.
+ * Consecutive packets are executed together, and answered in their order.
  *
  * Source: MQTT 5, sections 3.8.4 and 3.10.4.
  */
@@ -14,18 +15,19 @@ import type { SubscriptionRequest } from '../interfaces/sessions.ts';
 import { expectedError, isFailure } from '../reason-codes.ts';
 import type { MqttClient } from './client.ts';
 
-/** Filters of one packet that are changed concurrently, so that they share a commit of the metadata. */
-const BATCH_MAX = 64;
+/** Filters that are changed concurrently, so that they share a commit of the metadata. */
+export const BATCH_MAX = 64;
 
-export async function subscribe(
-  client: MqttClient,
-  { packetId, subscriptionId, subscriptions }: Subscribe,
-): Promise<void> {
+export async function subscribe(client: MqttClient, packets: readonly Subscribe[]): Promise<void> {
   const { version, isBridge } = client.terms;
-  const replays: SubscriptionRequest[] = [];
+  const subscriptions = packets.flatMap(({ subscriptions, subscriptionId }) =>
+    subscriptions.map((subscription) => ({ ...subscription, subscriptionId })),
+  );
+  const replays = subscriptions.map((): SubscriptionRequest | null => null);
+  client.deliveries.replay.expect();
   const filters = subscriptions.map(({ filter }) => filter);
   const reasons = await changeAll(client, 'SUBSCRIBE', filters, async (filter, index) => {
-    const { qos, isNoLocal, isRetainAsPublished, retainHandling } = subscriptions[index]!;
+    const { qos, isNoLocal, isRetainAsPublished, retainHandling, subscriptionId } = subscriptions[index]!;
     const split = splitSharedFilter(filter);
     if (client.context.topics.routingKeyOf(split.filter) === null) return ReasonCode.topicFilterInvalid;
     const isShared = split.shareName !== null;
@@ -46,22 +48,28 @@ export async function subscribe(
       if (isUnavailable && watch.whyNoMajority !== null) watch.dismiss(error.message);
       throw error;
     });
-    if (isValid && !isShared && (retainHandling === 0 || (retainHandling === 1 && isNew))) replays.push(request);
+    if (isValid && !isShared && (retainHandling === 0 || (retainHandling === 1 && isNew))) replays[index] = request;
     return qos;
   });
-  client.connection.send(subackPacket(version, packetId, reasons));
-  for (const request of replays) client.deliveries.replay.add(request);
+  for (const { packetId, subscriptions } of packets) {
+    client.connection.send(subackPacket(version, packetId, reasons.splice(0, subscriptions.length)));
+  }
+  client.deliveries.replay.add(replays.filter((request) => request !== null));
 }
 
-export async function unsubscribe(client: MqttClient, { packetId, filters }: Unsubscribe): Promise<void> {
+export async function unsubscribe(client: MqttClient, packets: readonly Unsubscribe[]): Promise<void> {
   const { version } = client.terms;
+  const filters = packets.flatMap((packet) => packet.filters);
   const reasons = await changeAll(client, 'UNSUBSCRIBE', filters, async (filter) => {
     client.deliveries.replay.remove(filter);
     return (await client.session.unsubscribe(filter)) ? ReasonCode.success : ReasonCode.noSubscriptionExisted;
   });
-  // Before MQTT 5, UNSUBACK cannot report a failure.
-  if (version < 5 && reasons.some(isFailure)) client.connection.end();
-  else client.connection.send(unsubackPacket(version, packetId, reasons));
+  for (const { packetId, filters } of packets) {
+    const own = reasons.splice(0, filters.length);
+    // Before MQTT 5, UNSUBACK cannot report a failure.
+    if (version < 5 && own.some(isFailure)) client.connection.end();
+    else client.connection.send(unsubackPacket(version, packetId, own));
+  }
 }
 
 /** Returns the reason code for each filter, and logs the first refusal. Stops if the connection ends. */

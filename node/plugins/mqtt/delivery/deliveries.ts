@@ -62,7 +62,7 @@ export class Deliveries implements ExactlyOnceDeliveries {
   /** True if the queues may deliver. */
   get isOpen(): boolean {
     const { state, outbox } = this.client.connection;
-    return state === 'running' && outbox.isFlowOpen && !this.replay.isActive;
+    return state === 'running' && outbox.isFlowOpen && !this.replay.pausesQueues;
   }
 
   /** Call it when `isOpen` may have changed. */
@@ -76,6 +76,7 @@ export class Deliveries implements ExactlyOnceDeliveries {
   /** @throws Refusal */
   async consume(source: MessageSource): Promise<void> {
     if (this.client.connection.isEnded) return;
+    if (this.client.connection.state !== 'running') this.replay.order.expectBacklog();
     const consumer = new QueueConsumer(this.client, source);
     this.consumers.add(consumer);
     try {
@@ -92,6 +93,11 @@ export class Deliveries implements ExactlyOnceDeliveries {
       if (consumer.heldCount === 0) this.release(consumer);
       else consumer.cancel();
     }
+  }
+
+  /** Returns the consumers of the queues that are not shared. */
+  ownConsumers(): QueueConsumer[] {
+    return [...this.consumers.values()].filter(({ source }) => source.kind !== 'shared');
   }
 
   get consumerCount(): number {
@@ -159,6 +165,7 @@ export class Deliveries implements ExactlyOnceDeliveries {
   /** Returns false if the delivery has to wait. */
   private trySend(delivery: Delivery): boolean {
     const { consumer, epoch, position, envelope, isRedelivered } = delivery;
+    if (consumer === null && this.replay.order.isSuperseded(envelope.topic, delivery.message)) return true;
     // The subscription may have changed since an earlier connection began to send the message with QoS 2.
     const mayBeLowered = isRedelivered && envelope.qos < 2 && consumer !== null;
     if (mayBeLowered && this.client.exactlyOnce.isBegun(consumer.queue, epoch, position)) {
@@ -208,6 +215,8 @@ export class Deliveries implements ExactlyOnceDeliveries {
     if (broker.isTraced && consumer !== null) {
       broker.traceDelivery(CHANNEL_NUMBER, consumer.queue.definition.name, message, isRedelivered);
     }
+    const isOwnLive = consumer !== null && consumer.source.kind !== 'shared';
+    if (envelope.isPublishedRetained && isOwnLive) this.replay.order.onLive(envelope.topic, message);
     return true;
   }
 

@@ -25,6 +25,8 @@ export interface Envelope {
   readonly topicBytes: Buffer;
   readonly qos: Qos;
   readonly isRetain: boolean;
+  /** True if the publisher has set the retain flag. */
+  readonly isPublishedRetained: boolean;
   readonly isExpired: boolean;
   /** Encoded for MQTT 5, without a topic alias. */
   readonly properties: Buffer;
@@ -138,6 +140,7 @@ function envelopeOf(
     topicBytes: Buffer.from(topic),
     qos: publication.qos < match.qos ? publication.qos : match.qos,
     isRetain: publication.isRetain && match.isRetainAsPublished,
+    isPublishedRetained: publication.isRetain,
     isExpired: publication.isExpired,
     properties: joinProperties(publication.properties, identifiers),
     payloadStart: publication.payloadStart,

@@ -31,6 +31,8 @@ export interface Page {
   readonly records: readonly Buffer[];
   /** Where the next page begins; null after the last one. */
   readonly next: string | null;
+  /** No record of the page has been in the table for a shorter time. */
+  readonly ageMs: number;
 }
 
 export interface TableOwner {
@@ -42,6 +44,8 @@ export interface TableOwner {
 interface Entry extends RecordId {
   readonly record: Buffer;
   readonly expiry: DeadlineItem | null;
+  /** Monotonic. */
+  readonly appliedAtMs: number;
 }
 
 export class LeaderTable implements ConsumerSink {
@@ -95,14 +99,16 @@ export class LeaderTable implements ConsumerSink {
     const nowMs = expiryTimeMs(this.clocks);
     const records: Buffer[] = [];
     let bytes = 0;
+    let changedAtMs = 0;
     const next = this.index.search(filter, from, PAGE_STEPS_MAX, (topic) => {
-      const { record, expiry } = this.entries.get(topic)!;
+      const { record, expiry, appliedAtMs } = this.entries.get(topic)!;
       if (expiry !== null && expiry.deadlineAtMs <= nowMs) return true;
       records.push(record);
       bytes += record.length;
+      changedAtMs = Math.max(changedAtMs, appliedAtMs);
       return bytes < PAGE_BYTES;
     });
-    return { records, next };
+    return { records, next, ageMs: this.clocks.broker.clock.monotonicMs() - changedAtMs };
   }
 
   onDelivery(_holder: HolderId, epoch: number, position: number, message: Message): void {
@@ -121,7 +127,7 @@ export class LeaderTable implements ConsumerSink {
     }
     this.quota.onTableChange(topic, position, this.bytesOf(topic), record.length);
     const expiry = expiresAtMs === null ? null : this.expireAt(topic, expiresAtMs);
-    this.entries.set(topic, { epoch, position, record, expiry });
+    this.entries.set(topic, { epoch, position, record, expiry, appliedAtMs: this.clocks.broker.clock.monotonicMs() });
     if (former === undefined) this.index.add(topic);
     const isRecovered = position < this.queue.contents.log.recovered.nextPosition;
     if (isRecovered && hasParts(record.length) && this.hasAdoptedBodies) this.adopted.add(topic);

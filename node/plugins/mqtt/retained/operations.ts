@@ -58,7 +58,7 @@ async function* summaryPages(
   const problem = filter === null ? null : filterProblem(filter);
   if (problem !== null) throw new AdminRefusal('invalid', `invalid topic filter: ${problem}`);
   try {
-    for await (const records of store.pages(vhost, filter)) yield records.map((record) => store.describe(record));
+    for await (const { records } of store.pages(vhost, filter)) yield records.map((record) => store.describe(record));
   } catch (error) {
     throw error instanceof Refusal ? new AdminRefusal('unavailable', error.message) : error;
   }

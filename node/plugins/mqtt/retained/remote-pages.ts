@@ -1,7 +1,7 @@
 /**
  * Carries pages of retained messages between nodes, as questions of `PeerQuestions`:
  *
- *   {about: 'retained', queueId, filter, from, isLarge} -> {records: [base64, ...], next}
+ *   {about: 'retained', queueId, filter, from, isLarge} -> {records: [base64, ...], next, ageMs}
  *                                                          {isLarge: true}  ask again with isLarge
  *                                                          null             look up the leader and ask again
  *
@@ -39,7 +39,7 @@ export class RemotePages {
       this.questions?.ask(queue.definition.leader, { ...question, isLarge }) ?? null;
     let answer = await this.small.run(() => ask(false));
     if (answer?.['isLarge'] === true) answer = await this.large.run(() => ask(true));
-    const { records, next } = answer ?? {};
+    const { records, next, ageMs } = answer ?? {};
     if (!Array.isArray(records)) return null;
     const pattern = filter === null ? null : withPlusForStar(filter);
     // A leader of an older release does not tell a dot from a slash.
@@ -47,6 +47,7 @@ export class RemotePages {
     return {
       records: records.map((text) => Buffer.from(String(text), 'base64')).filter(isWanted),
       next: textOrNull(next),
+      ageMs: typeof ageMs === 'number' ? ageMs : 0, // an older release does not report it
     };
   }
 
@@ -55,7 +56,7 @@ export class RemotePages {
     if (page === null) return null;
     const bytes = page.records.reduce((sum, record) => sum + record.length, 0);
     if (bytes > SMALL_PAGE_BYTES_MAX && isLarge !== true) return JSON.stringify({ isLarge: true });
-    return JSON.stringify({ records: page.records.map((record) => record.toString('base64')), next: page.next });
+    return JSON.stringify({ ...page, records: page.records.map((record) => record.toString('base64')) });
   }
 }
 

@@ -19,6 +19,7 @@ import { TopicMapping } from '../mapping/topic-mapping.ts';
 import { mqttSettings } from '../settings.ts';
 import { LeaderTable, type Page, type TableOwner } from './leader-table.ts';
 import type { RetainedTotals } from './operations.ts';
+import { PublishFlush } from './publish-flush.ts';
 import type { RetainedLimits } from './quota.ts';
 import { encodeDeletion, encodeRecord, messageOfRecord, type RecordSummary, summaryOf } from './record.ts';
 import { RecordWriter } from './record-writer.ts';
@@ -27,9 +28,10 @@ import { RemotePages } from './remote-pages.ts';
 /** The warning about refused messages ends this long after the last refusal. */
 const WARNING_MS = 60_000;
 
-type RetainedParts = Pick<NodeParts, 'config' | 'broker' | 'metadata' | 'time' | 'warnings' | 'questions'>;
+type RetainedParts = Pick<NodeParts, 'config' | 'broker' | 'metadata' | 'time' | 'warnings' | 'questions' | 'nodeId'>;
 
 export class RetainedStore implements TableOwner {
+  readonly flush: PublishFlush;
   private readonly mapping: TopicMapping;
   private readonly parts: RetainedParts;
   private readonly isEnabled: boolean;
@@ -50,6 +52,9 @@ export class RetainedStore implements TableOwner {
     this.limits = { countMax: values.retainedCountMax, bytesMax: values.retainedBytesMax };
     this.mapping = new TopicMapping(values.isSparkplug);
     this.remote = new RemotePages(parts.questions, (queueId, filter, from) => this.ledPage(queueId, filter, from));
+    this.flush = new PublishFlush(parts, () =>
+      Promise.all([...this.writers.values()].map((each) => each.whenAnswered())),
+    );
     parts.metadata.subscribe({
       onChanges: (changes) => {
         for (const { table, key, after } of changes) if (table === 'vhosts' && after === null) this.writers.delete(key);
@@ -120,9 +125,11 @@ export class RetainedStore implements TableOwner {
     const pages = this.pages(vhost, filter);
     return {
       next: async () => {
-        const page = await pages.next();
+        const { done, value: page } = await pages.next();
+        if (done === true) return null;
         const nowMs = expiryTimeMs(this.parts);
-        return page.done === true ? null : page.value.map((record) => messageOfRecord(record, nowMs));
+        const messages = page.records.map((record) => messageOfRecord(record, nowMs));
+        return { messages, changedAtMs: this.parts.broker.clock.monotonicMs() - page.ageMs };
       },
     };
   }
@@ -136,7 +143,7 @@ export class RetainedStore implements TableOwner {
   }
 
   /** Yields the matching records, at most one page per turn. @throws Refusal unavailable */
-  async *pages(vhost: string, filter: string | null): AsyncGenerator<readonly Buffer[]> {
+  async *pages(vhost: string, filter: string | null): AsyncGenerator<Page, void> {
     // A client that publishes with QoS 0 and then subscribes expects its own message.
     const written = this.writers.get(vhost)?.whenAnswered() ?? null;
     if (written !== null) await within(ANSWER_MS, written);
@@ -144,9 +151,9 @@ export class RetainedStore implements TableOwner {
     await this.parts.metadata.catchUp();
     for (let from: string | null = ''; from !== null; ) {
       if (from !== '') await nextTurn();
-      const { records, next }: Page = await this.page(vhost, filter, from);
-      if (records.length > 0 || next !== null) yield records;
-      from = next;
+      const page: Page = await this.page(vhost, filter, from);
+      if (page.records.length > 0 || page.next !== null) yield page;
+      from = page.next;
     }
   }
 
@@ -155,7 +162,7 @@ export class RetainedStore implements TableOwner {
     const untilMs = clock.monotonicMs() + ANSWER_MS;
     for (;;) {
       const queue = internalQueues.find(vhost, RETAINED_QUEUE);
-      if (queue === null) return { records: [], next: null };
+      if (queue === null) return { records: [], next: null, ageMs: 0 };
       const page = await (queue.isLed ? this.ledPage(queue.id, filter, from) : this.remote.page(queue, filter, from));
       if (page !== null) return page;
       if (this.isStopped || queue.status().state === 'down' || clock.monotonicMs() > untilMs) {
@@ -176,6 +183,11 @@ export class RetainedStore implements TableOwner {
   /** Answers the question of another node with JSON. */
   answer(question: Report): Promise<string | null> {
     return this.remote.answer(question);
+  }
+
+  async answerFlush({ queueIds }: Report): Promise<null> {
+    await this.flush.ofThisNode(Array.isArray(queueIds) ? queueIds.map(Number) : []);
+    return null;
   }
 
   totals(): RetainedTotals {
