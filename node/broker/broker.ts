@@ -149,6 +149,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   readonly events = new ClientEvents();
   readonly connections = new BrokerConnectionRegistry(this.churn, this.events);
   readonly topology: Topology;
+  readonly replies: ReplyDirectory;
   readonly internalQueues: InternalQueues;
   readonly exchangeQueues: ExchangeQueues;
   readonly windDown: WindDown;
@@ -202,6 +203,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     const router = new Router(createFaultLog(clock, parts.onNote));
     const hashSeed = random(4).readUInt32BE(0);
     const replies = new ReplyDirectory(random, this.alarms, parts.remote?.repliesOf(nodeId) ?? null);
+    this.replies = replies;
     this.topology = new Topology(metadata.view, {
       nodeId,
       exchangeTypes: parts.exchangeTypes,
@@ -315,7 +317,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       pausedMsSince: (sinceMs) => pausedMs(clock, sinceMs),
       findQueue: (queueId) => this.leaderSideOf(queueId),
       nextHolderId: () => this.nextHolderId(),
-      onReply: (message) => this.session.replies.deliver(message),
+      onReply: (message) => this.replies.deliver(message),
       nameOf: (nodeId) => nodeNameOf(metadata.view, nodeId),
       isDown: (nodeId) => metadata.view.get('nodes', nodeId)?.isUp === false,
       isOnlySilent: (nodeId) => isOnlySilent(metadata.view, nodeId),

@@ -21,6 +21,7 @@ import type { BrokerOperations } from '../admin/operations.ts';
 import { ParameterOperations } from '../admin/parameters/parameter-operations.ts';
 import { ClusterOperations, isRunning } from '../admin/peers/cluster-operations.ts';
 import type { ClusterPeers } from '../admin/peers/cluster-peers.ts';
+import { connectReplies } from '../admin/peers/reply-questions.ts';
 import { MemberOperations } from '../admin/replicas/member-operations.ts';
 import { ReplicaOperations } from '../admin/replicas/replica-operations.ts';
 import { OnDemandStatistics } from '../admin/statistics/on-demand.ts';
@@ -111,6 +112,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
   });
   if (questions !== null)
     serveRows(questions, { rows, view: metadata.view, connections: broker.connections, topology: broker.topology });
+  if (questions !== null) connectReplies(broker.replies, questions);
   questions?.serveAbout('findings', (question) => explain.answer(question));
   questions?.serveAbout('statistics', (question) => statistics.answer(question));
   questions?.serveAbout('messages', async (question) => (await messages.get()).answerPeer(question));

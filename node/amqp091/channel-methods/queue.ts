@@ -89,10 +89,10 @@ function sendDeclareOk(channel: Channel, queue: string, messageCount: number, co
 /** Lets a client check whether a direct reply-to address still has a consumer (behaviour 127). */
 function declareReplyAddress(channel: Channel, method: QueueDeclare): void {
   const { session } = channel.host;
-  if (method.queue !== REPLY_NAME && !session.isReplyAddress(method.queue)) {
-    throw noQueue(method.queue, session.identity.vhost, MethodId.queueDeclare);
-  }
-  if (!method.noWait) sendDeclareOk(channel, method.queue, 0, 1);
+  channel.waitFor(session.isReplyAddress(method.queue), MethodId.queueDeclare, (mayExist) => {
+    if (!mayExist) throw noQueue(method.queue, session.identity.vhost, MethodId.queueDeclare);
+    if (!method.noWait) sendDeclareOk(channel, method.queue, 0, 1);
+  });
 }
 
 export function bindQueue(channel: Channel, method: QueueBind): void {

@@ -39,8 +39,7 @@ export function isReplyName(name: string): boolean {
 export interface ReplyTarget {
   /** Null for this node. */
   readonly nodeId: string | null;
-  /** Number of the last routing pass that reached this target. Prevents duplicates. */
-  visit: number;
+  readonly address: string;
   deliver(message: Message): void;
 }
 
@@ -55,7 +54,6 @@ export interface DistantReplies {
 export class ReplyDestination implements ReplyConsumer, ReplyTarget {
   readonly nodeId = null;
   readonly address: string;
-  visit = 0;
   private readonly directory: ReplyDirectory;
   private readonly consumer: ConsumerSink;
   private readonly holder: HolderId;
@@ -108,8 +106,7 @@ export class ReplyDestination implements ReplyConsumer, ReplyTarget {
 /** A reply consumer on another node, created for one message. Only that node knows whether it still exists. */
 class DistantReply implements ReplyTarget {
   readonly nodeId: string;
-  visit = 0;
-  private readonly address: string;
+  readonly address: string;
   private readonly send: (message: Message) => void;
 
   constructor(nodeId: string, address: string, send: (message: Message) => void) {
@@ -128,6 +125,8 @@ class DistantReply implements ReplyTarget {
 /** Finds reply consumers by address, on this node and on others. */
 export class ReplyDirectory {
   readonly alarms: Pick<AlarmBoard, 'isMemoryCritical'>;
+  /** Asks another node. Resolves with true only if it answers that the consumer has ended. Set in a cluster. */
+  isGoneFrom: (nodeId: string, address: string) => Promise<boolean> = async () => false;
   private readonly byAddress = new Map<string, ReplyDestination>();
   private readonly random: (bytes: number) => Buffer;
   private readonly distant: DistantReplies | null;
@@ -163,6 +162,13 @@ export class ReplyDirectory {
     const nodeId = dot < 0 ? '' : address.slice(dot + 1);
     const send = nodeId === '' || nodeId === this.distant.nodeId ? null : this.distant.senderTo(nodeId);
     return send === null ? null : new DistantReply(nodeId, address, send);
+  }
+
+  /** Resolves with false if the address is known to have no consumer. Unlike `find`, it asks the node of the address. */
+  async mayExist(address: string): Promise<boolean> {
+    const target = this.find(address);
+    if (target === null || target.nodeId === null) return target !== null;
+    return !(await this.isGoneFrom(target.nodeId, address));
   }
 
   /** Delivers a reply from another node. Drops it if its consumer has ended. */

@@ -249,8 +249,8 @@ export interface Session {
   traceDelivery(channelNumber: number, queueName: string, message: Message, isRedelivered: boolean): void;
   /** Creates the consumer of `amq.rabbitmq.reply-to` for one channel. The caller closes it. */
   createReplyConsumer(consumer: ConsumerSink, holder: number): ReplyConsumer;
-  /** Returns whether the name is `amq.rabbitmq.reply-to`, or a reply address that can be reached. */
-  isReplyAddress(name: string): boolean;
+  /** Resolves with true for `amq.rabbitmq.reply-to`, and for a reply address that may still have its consumer. */
+  isReplyAddress(name: string): Promise<boolean>;
 
   /**
    * Checks that there is enough memory. Call it before creating a long-lived object.

@@ -193,8 +193,8 @@ export class BrokerSession implements Session {
     return this.context.replies.add(consumer, holder);
   }
 
-  isReplyAddress(name: string): boolean {
-    return name === REPLY_NAME || (isReplyName(name) && this.context.replies.find(name) !== null);
+  async isReplyAddress(name: string): Promise<boolean> {
+    return name === REPLY_NAME || (isReplyName(name) && this.context.replies.mayExist(name));
   }
 
   checkRoom(what: string): void {

@@ -291,8 +291,8 @@ export class FakeSession implements Session {
     return { address: 'amq.rabbitmq.reply-to.token', setFlow: () => {}, close: () => {} };
   }
 
-  isReplyAddress(name: string): boolean {
-    return name === 'amq.rabbitmq.reply-to.token';
+  async isReplyAddress(name: string): Promise<boolean> {
+    return name === 'amq.rabbitmq.reply-to' || name === 'amq.rabbitmq.reply-to.token';
   }
 
   checkRoom(): void {}

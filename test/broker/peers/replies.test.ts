@@ -1,9 +1,14 @@
 /** Direct reply-to across two nodes: a reply reaches the node that issued the address. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Report, ReportAnswerer } from '../../../node/admin/peers/peer-questions.ts';
+import { connectReplies, OPEN_QUESTIONS_MAX } from '../../../node/admin/peers/reply-questions.ts';
+import { Refusal } from '../../../node/broker/base/refusal.ts';
 import { HELD_REPLY_BYTES_MAX } from '../../../node/broker/front-end/reply-to.ts';
 import { PublishResult } from '../../../node/broker/front-end/session.ts';
+import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
 import { Client } from '../support/client.ts';
+import { message } from '../support/messages.ts';
 import { NODE_A, TwoBrokers } from '../support/two-brokers.ts';
 
 function conversation() {
@@ -26,7 +31,53 @@ test('replies reach a client of another node, in order, large ones too', () => {
     asker.bodies.map((body) => body.length),
     [1, 700_000, 1],
   );
-  assert.ok(two.b.session().isReplyAddress(reply.address));
+});
+
+test('a reply whose address is also in CC and BCC arrives once', () => {
+  const { two, asker, session, reply } = conversation();
+  const other = new Client(two.a);
+  const { address } = session.createReplyConsumer(other, two.a.broker.nextHolderId());
+  const headers = fieldTable({ CC: [reply.address, address], BCC: [address, reply.address] });
+  const publisher = two.b.session().createPublisher({ onPublishDone: () => {}, onPublisherFlow: () => {} }, 1);
+  const route = publisher.route('', reply.address);
+  assert.ok(!(route instanceof Refusal));
+  publisher.publish(route, message('', reply.address, { headers, body: 'once' }), 1);
+  two.settle();
+  assert.deepEqual([asker.bodies, other.bodies], [['once'], ['once']]);
+});
+
+/** Lets node B ask node A about reply addresses. `ask` gets the answer that A would give. */
+function connect(two: TwoBrokers, ask: (answer: Report) => Promise<Report | null>): void {
+  let answerer: ReportAnswerer;
+  connectReplies(two.a.broker.replies, { ask: assert.fail, serveAbout: (_subject, own) => (answerer = own) });
+  connectReplies(two.b.broker.replies, {
+    ask: (_nodeId, question) => ask(JSON.parse(String(answerer(question)))),
+    serveAbout: () => {},
+  });
+}
+
+for (const [node, ask, isFound] of [
+  ['answers', async (answer: Report) => answer, false],
+  ['does not know the question', async () => null, true],
+] as const) {
+  test(`the address of a closed consumer is ${isFound ? 'not ' : ''}gone if its node ${node}`, async () => {
+    const { two, reply } = conversation();
+    connect(two, ask);
+    assert.equal(await two.b.session().isReplyAddress(reply.address), true);
+    reply.close();
+    assert.equal(await two.b.session().isReplyAddress(reply.address), isFound);
+  });
+}
+
+test('an address on a silent node is not gone, and the questions to that node are limited', async (t) => {
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  const { two, reply } = conversation();
+  const ask = t.mock.fn(() => new Promise<null>(() => {}));
+  connect(two, ask);
+  const session = two.b.session();
+  const answers = Array.from({ length: OPEN_QUESTIONS_MAX + 1 }, () => session.isReplyAddress(reply.address));
+  t.mock.timers.tick(1000);
+  assert.deepEqual([new Set(await Promise.all(answers)), ask.mock.callCount()], [new Set([true]), OPEN_QUESTIONS_MAX]);
 });
 
 test('a reply to a client of the same node needs no link', () => {

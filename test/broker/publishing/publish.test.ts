@@ -373,7 +373,7 @@ test('behaviour 126: an answer to a reply address goes to the consumer, without 
     5,
   );
   assert.match(consumer.address, /^amq\.rabbitmq\.reply-to\.\w{68}$/);
-  assert.ok(scene.session.isReplyAddress(consumer.address));
+  assert.ok(await scene.session.isReplyAddress(consumer.address));
   const route = scene.route('', consumer.address);
   const answer = message('', consumer.address, { body: 'pong' });
   assert.equal(scene.publisher.publish(route, answer, 1), PublishResult.accepted);
@@ -382,8 +382,8 @@ test('behaviour 126: an answer to a reply address goes to the consumer, without 
   assert.ok(scene.publisher.isCurrent(route));
   assert.equal(scene.publisher.publish(route, answer, 2), PublishResult.unroutable);
   assert.deepEqual(delivered, ['pong']);
-  assert.ok(!scene.session.isReplyAddress(consumer.address));
-  assert.ok(scene.session.isReplyAddress('amq.rabbitmq.reply-to'));
+  assert.ok(!(await scene.session.isReplyAddress(consumer.address)));
+  assert.ok(await scene.session.isReplyAddress('amq.rabbitmq.reply-to'));
 });
 
 test('mayStore is false only if no queue would store the message durably', async () => {

@@ -31,7 +31,7 @@ export async function getQueue(client: ManagementClient, segment: string): Promi
   const { session } = client;
   const { vhost } = session.identity;
   const name = decodedName(segment);
-  if (session.isReplyAddress(name)) {
+  if (await session.isReplyAddress(name)) {
     return { status: 200, body: queueMap(client, { ...REPLY_QUEUE, name, vhost }, { ready: 0, consumers: 1 }) };
   }
   const queue = await session.findQueue(name);

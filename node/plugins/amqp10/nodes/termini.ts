@@ -78,7 +78,7 @@ export async function openTarget(request: TerminusRequest, target: Composite<'ta
     return { ...common, exchange: address.exchange, routingKey: address.routingKey };
   }
   await checkRoute(session, '', address.name);
-  const queue = session.isReplyAddress(address.name) ? null : await queueAt(session, address, target);
+  const queue = (await session.isReplyAddress(address.name)) ? null : await queueAt(session, address, target);
   return { ...common, queue, exchange: '', routingKey: queue?.definition.name ?? address.name };
 }
 
