@@ -17,6 +17,7 @@ import type { Admission, NodeStatus } from '../admin/node-status.ts';
 import { ObjectOperations } from '../admin/objects/object-operations.ts';
 import { type QueueFinder, QueueOperations } from '../admin/objects/queue-operations.ts';
 import { ReplicaRows } from '../admin/objects/replica-rows.ts';
+import { SLOW_CONSUMERS, slowConsumersOf } from '../admin/objects/slow-consumers.ts';
 import type { BrokerOperations } from '../admin/operations.ts';
 import { ParameterOperations } from '../admin/parameters/parameter-operations.ts';
 import { ClusterOperations, isRunning } from '../admin/peers/cluster-operations.ts';
@@ -113,6 +114,9 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
   if (questions !== null)
     serveRows(questions, { rows, view: metadata.view, connections: broker.connections, topology: broker.topology });
   if (questions !== null) connectReplies(broker.replies, questions);
+  questions?.serveAbout(SLOW_CONSUMERS, async () =>
+    JSON.stringify({ consumers: await slowConsumersOf(broker.topology) }),
+  );
   questions?.serveAbout('findings', (question) => explain.answer(question));
   questions?.serveAbout('statistics', (question) => statistics.answer(question));
   questions?.serveAbout('messages', async (question) => (await messages.get()).answerPeer(question));

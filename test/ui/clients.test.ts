@@ -30,7 +30,7 @@ test('connections and channels', async (context) => {
   const address = `#/connections/${encodeURIComponent(name)}`;
 
   await context.test('the list shows a new connection, and finds it by the name that its client provided', async () => {
-    await row('Connections', /client of guest .* running guest \/ amqplib .* AMQP 0-9-1 1 /).waitFor();
+    await row('Connections', /client of guest .* running guest \/ warren2@\S+ amqplib .* AMQP 0-9-1 no 1 /).waitFor();
     await page.getByRole('searchbox').fill('nobody');
     await page.getByText('No connection matches').waitFor();
     await page.getByRole('searchbox').fill('of guest');

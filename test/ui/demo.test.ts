@@ -64,11 +64,30 @@ test('the list has the leader and the policy of each queue, and the stopped node
   await page.locator('.finding').first().getByText('20 of 20 messages unacknowledged').waitFor();
 });
 
+test('the Overview begins with the stopped node, as a problem that threatens the majority', async () => {
+  await open('#/');
+  await page
+    .getByRole('heading', { level: 1, name: /The node is down.* One more failure ends the majority/ })
+    .waitFor();
+  await page.locator('.health > .badge.bad').getByText('Down').waitFor();
+});
+
+test('the list of policies has the number of their queues', async () => {
+  await open('#/policies');
+  await page.getByRole('row', { name: /^invoices .* 1$/ }).waitFor();
+});
+
+test('the list of connections begins with the stuck consumer, and has its queue and node', async () => {
+  await open('#/connections');
+  const first = page.getByRole('table', { name: 'Connections' }).locator('tbody tr').first();
+  await first.filter({ hasText: /stuck on orders\.eu.*warren\d@/ }).waitFor({ timeout: 90_000 });
+});
+
 test('a monitoring user sees the problems and the start command, but no fix that needs another tag', async () => {
   await addUser(api, 'watcher', '', '', 'monitoring');
   const own = await newPage({ user: 'watcher', password: 'secret' });
   await open('#/', own);
-  await own.getByRole('listitem').getByText('It has replicas of 8 queues').getByRole('link').click();
+  await own.getByRole('heading').getByText('It has replicas of 8 queues').getByRole('link').click();
   await own.getByText(/^kill -USR2 \d+$/).waitFor();
   assert.equal(await own.getByRole('button', { name: 'Remove from the cluster' }).count(), 0);
   await own.close();

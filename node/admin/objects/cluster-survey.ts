@@ -2,7 +2,7 @@
  * Reads columns (`tables/columns.ts`) of selected objects from the nodes that have them, for one request. A node that
  * fails to answer is not asked again, and is named in `silentNodes`.
  *
- * It asks only questions that the first release knows. Columns that a member does not know are null.
+ * For columns, it asks only questions that the first release knows. Columns that a member does not know are null.
  */
 import type { NodeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { NO_LEADER } from '../../../cluster/metadata/election.ts';
@@ -13,6 +13,7 @@ import { isRunning } from '../peers/cluster-operations.ts';
 import { Listing } from '../peers/listing.ts';
 import type { Cell } from '../table.ts';
 import type { ObjectParts } from './object-parts.ts';
+import { addWorst, SLOW_CONSUMERS, type SlowConsumer, slowConsumersOf } from './slow-consumers.ts';
 
 /** Cells by column name. */
 export type Fields = Record<string, Cell>;
@@ -27,6 +28,7 @@ export class ClusterSurvey {
   readonly silentNodes = new Set<string>();
   private readonly parts: ObjectParts;
   private readonly members: readonly NodeDefinition[];
+  private slow: Promise<ReadonlyMap<string, SlowConsumer>> | null = null;
 
   constructor(parts: ObjectParts) {
     this.parts = parts;
@@ -135,6 +137,23 @@ export class ClusterSurvey {
       Promise.all(others.map((member) => read(listing, member))),
     );
     return found;
+  }
+
+  /** Returns a stuck or slow consumer for each connection that has one, by name. Older releases report none. */
+  slowConsumers(): Promise<ReadonlyMap<string, SlowConsumer>> {
+    const { nodeId, broker, questions } = this.parts;
+    const ask = async (member: NodeDefinition): Promise<readonly SlowConsumer[]> => {
+      if (member.nodeId === nodeId) return slowConsumersOf(broker.topology);
+      if (this.silentNodes.has(member.name)) return [];
+      const answer = await questions?.ask(member.nodeId, { about: SLOW_CONSUMERS });
+      return Array.isArray(answer?.['consumers']) ? answer['consumers'] : [];
+    };
+    this.slow ??= Promise.all(this.members.map(ask)).then((reports) => {
+      const found = new Map<string, SlowConsumer>();
+      for (const consumer of reports.flat()) addWorst(found, consumer);
+      return found;
+    });
+    return this.slow;
   }
 
   /** Reads the row of a queue locally. Returns null if this node does not lead the queue. */

@@ -3,10 +3,11 @@
  * objects of a kind; the operations here read only the objects of one page, and change objects with the permissions of
  * a user.
  */
-import type { ExchangeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { ExchangeDefinition, PolicyDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
-import { Slices } from '../../base/slices.ts';
+import { patternSlices, Slices } from '../../base/slices.ts';
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import type { CopiedVhosts } from '../../broker/topology/copied-vhost.ts';
 import { ClusterSurvey } from './cluster-survey.ts';
@@ -15,16 +16,21 @@ import { byVhostAndName } from './order.ts';
 import { pauseWarning, setPaused } from './queue-pause.ts';
 import { type ActingUser, UserDeclarations } from './user-declarations.ts';
 
+const COUNTED_TABLES: readonly string[] = ['queues', 'policies', 'operatorPolicies'];
+
 export class ObjectOperations {
   private readonly parts: ObjectParts;
   /** The sorted queues, cached until a queue changes. Sorting 10,000 names costs more than the rest of a page. */
   private sorted: Promise<readonly QueueDefinition[]> | null = null;
+  /** Cached until a queue or a policy changes. */
+  private counts: Promise<ReadonlyMap<PolicyDefinition, number>> | null = null;
 
   constructor(parts: ObjectParts) {
     this.parts = parts;
     parts.metadata.subscribe({
       onChanges: (changes) => {
         if (this.sorted !== null && changes.some(({ table }) => table === 'queues')) this.sorted = null;
+        if (this.counts !== null && changes.some(({ table }) => COUNTED_TABLES.includes(table))) this.counts = null;
       },
     });
   }
@@ -59,6 +65,24 @@ export class ObjectOperations {
   /** Returns the name of the policy that applies, or null. */
   policyOf(exchange: ExchangeDefinition): string | null {
     return this.parts.policies.namesOfExchange(exchange).policy?.name ?? null;
+  }
+
+  /** Returns the number of queues to which each policy and operator policy applies. */
+  queueCountsOfPolicies(): Promise<ReadonlyMap<PolicyDefinition, number>> {
+    this.counts ??= this.countQueuesOfPolicies();
+    return this.counts;
+  }
+
+  private async countQueuesOfPolicies(): Promise<ReadonlyMap<PolicyDefinition, number>> {
+    const counts = new Map<PolicyDefinition, number>();
+    const slices = await patternSlices();
+    for (const queue of [...this.declared.rows('queues')]) {
+      if (isInternalQueue(queue)) continue;
+      const { policy, operatorPolicy } = this.parts.policies.namesOfQueue(queue);
+      for (const each of [policy, operatorPolicy]) if (each !== null) counts.set(each, (counts.get(each) ?? 0) + 1);
+      if (slices.isOver) await slices.pause();
+    }
+    return counts;
   }
 
   /** Begins to read the state of objects from their nodes. Use one survey for each request. */

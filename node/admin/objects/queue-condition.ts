@@ -89,6 +89,13 @@ export function areAllSlow(oldestMs: readonly (number | null)[], forMs = SLOW_MS
   return ages.length > 0 && ages.every((ms) => ms >= forMs);
 }
 
+/** Returns `stuck` if a consumer cannot take the messages that wait for it, and `slow` if it only holds an old one. */
+export function consumerConditionOf(consumer: ConsumerStatus, readyCount: number): 'stuck' | 'slow' | null {
+  if (consumer.stream !== undefined) return null;
+  if (readyCount > 0 && consumer.isActive && isStalled(consumer, SLOW_MS)) return 'stuck';
+  return (consumer.oldestUnsettledMs ?? 0) >= SLOW_MS ? 'slow' : null;
+}
+
 function isStalled(consumer: ConsumerStatus, forMs: number): boolean {
   const { isActive, isOpen, prefetch, unsettled, oldestUnsettledMs, noCreditMs } = consumer;
   const isBlocked = !isOpen || (prefetch > 0 && unsettled >= prefetch);

@@ -112,8 +112,11 @@ test('a node is removed only when it is down and other nodes have all its messag
   process.kill(c.pid, 'SIGKILL');
   await eventually(['start-node', 'remove-node'], () => actions(subject));
   const [{ severity, label, sentence } = assert.fail()] = await findingsOf(api, subject);
-  assert.deepEqual([severity, label], ['warning', 'Down']);
-  assert.match(sentence, /It has replicas of 1 queue, whose messages are also on a running node\.$/);
+  assert.deepEqual([severity, label], ['problem', 'Down']);
+  assert.match(
+    sentence,
+    / One more failure ends the majority\. It has replicas of 1 queue, whose messages are also on a running node\.$/,
+  );
   await applyFix(api, subject, 'remove-node');
   await eventually(['no-consumers only'], () => outline(api));
   assert.match((await findingsOf(api, 'cluster'))[0]!.sentence, /^30 messages wait/);

@@ -74,16 +74,22 @@ export function explainMajority(members: readonly MemberStatus[]): Finding | nul
 function down({ member, members, copyCount, dependent, startCommand }: NodeState): Finding {
   const { spare, tally } = votesOf(members);
   const start = startNode(member.name, startCommand);
-  const evidence = [spare === 0 ? `${tally}: another failure would end the majority` : tally];
+  const evidence = [tally];
+  const risk = spare === 0 ? ' One more failure ends the majority.' : '';
   const { refusal } = member;
   if (refusal !== undefined) {
     const advice =
       refusal.reason === 'protocol-version'
         ? 'Install the version of the other members on it.'
         : 'Remove the cause, and restart it.';
-    return problem('node-down', 'The node runs, but its links are refused.', [refusal.text, ...evidence], advice);
+    return problem(
+      'node-down',
+      `The node runs, but its links are refused.${risk}`,
+      [refusal.text, ...evidence],
+      advice,
+    );
   }
-  const text = 'The node is down or unreachable.';
+  const text = `The node is down or unreachable.${risk}`;
   if (dependent.length > 0) {
     return problem(
       'node-down',
@@ -96,7 +102,7 @@ function down({ member, members, copyCount, dependent, startCommand }: NodeState
   if (spare < 0) return problem('node-down', text, evidence, 'Start the node.', [start]);
   const remaining = members.filter(({ name, kind }) => kind === 'disc' && name !== member.name);
   const replicas = `It has replicas of ${count(copyCount, 'queue')}, whose messages are also on a running node.`;
-  return warning(
+  return problem(
     'node-down',
     `${text} ${copyCount === 0 ? 'It has no queues.' : replicas}`,
     evidence,

@@ -14,8 +14,8 @@ const SHOWN_MAX = 3;
  * codes come last.
  */
 const URGENT_CODES: readonly string[] = [
-  'alarm',
   'node-down',
+  'alarm',
   'no-leader',
   'leader-down',
   'session-down',
@@ -86,8 +86,6 @@ export class FindingGroups {
 }
 
 function rankOf({ shown }: FindingGroup): number {
-  const { severity, code } = shown[0]!.finding;
-  // A node that is down is a warning if nothing depends on it, so it is not the cause of other findings.
-  const rank = severity === 'warning' && code === 'node-down' ? -1 : URGENT_CODES.indexOf(code);
+  const rank = URGENT_CODES.indexOf(shown[0]!.finding.code);
   return rank < 0 ? URGENT_CODES.length : rank;
 }

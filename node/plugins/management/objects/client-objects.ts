@@ -9,6 +9,7 @@ import { connectionOf } from '../../../admin/connection-operations.ts';
 import type { Fields } from '../../../admin/objects/cluster-survey.ts';
 import { byVhostAndName } from '../../../admin/objects/order.ts';
 import { PROVIDED_NAME_COLUMNS, providedNameOf } from '../../../admin/objects/provided-names.ts';
+import type { SlowConsumer } from '../../../admin/objects/slow-consumers.ts';
 import { channelColumns, connectionColumns, consumerColumns } from '../../../admin/tables/columns.ts';
 import { sessionsOf } from '../../../admin/tables/listed-sessions.ts';
 import { Slices } from '../../../base/slices.ts';
@@ -48,16 +49,25 @@ export async function connectionObjects(
 ): Promise<readonly JsonObject[]> {
   if (!reader.hasStatistics) return clients;
   const names = clients.map(({ name }) => name);
-  const [rows, counters] = await Promise.all([
+  const hasCondition = wanted.keys?.has('condition') === true || wanted.keys?.has('condition_queue') === true;
+  const [rows, counters, slow] = await Promise.all([
     rowsByName(reader, 'connections', CONNECTION_COLUMNS, names),
     reader.counters('connections', clients, ({ name }) => name, wanted),
+    hasCondition ? reader.survey.slowConsumers() : null,
   ]);
   return clients.map((client, i) => {
     const { protocol_details = null, container_id = null, ...object } = clientObject(client, rows);
     const user_provided_name = providedNameOf({ ...object, container_id });
     const optional = withoutNulls({ protocol_details, container_id, user_provided_name });
-    return { ...object, type: 'network', ...optional, ...counters[i] };
+    const condition = slow === null ? {} : conditionFields(object['state'], slow.get(client.name));
+    return { ...object, type: 'network', ...optional, ...condition, ...counters[i] };
   });
+}
+
+/** Returns keys that RabbitMQ does not have. `blocking` concerns all connections of a node, so it marks none. */
+function conditionFields(state: unknown, consumer: SlowConsumer | undefined): JsonObject {
+  if (state !== 'running' && state !== 'blocking') return { condition: String(state) };
+  return consumer === undefined ? {} : { condition: consumer.condition, condition_queue: consumer.queue };
 }
 
 /** Returns the key `subscriptions`, which lists of connections do not have. */

@@ -41,6 +41,25 @@ test('additional keys of queues', async (context) => {
     }
   });
 
+  await context.test(
+    'the lists of policies count the queues to which each one applies, after every change',
+    async () => {
+      const counts = async (base: string) =>
+        (await api.ok('GET', `/api/${base}/v?columns=name,queue_count`)).map(Object.values).join(' ');
+      const put = (path: string, pattern: string, priority = 0) =>
+        api.ok('PUT', `/api/${path}`, { pattern, priority, definition: { 'max-length': 9 } });
+      for (const name of ['counted.1', 'counted.2']) await channel.assertQueue(name);
+      await put('policies/v/broad', '^counted');
+      await put('operator-policies/v/cap', '^counted');
+      assert.deepEqual([await counts('policies'), await counts('operator-policies')], ['broad,2', 'cap,2']);
+      await put('policies/v/narrow', '^counted.1', 1);
+      assert.equal(await counts('policies'), 'broad,1 narrow,1');
+      await channel.deleteQueue('counted.2');
+      assert.equal(await counts('policies'), 'broad,0 narrow,1');
+      assert.ok(!('queue_count' in (await api.ok('GET', '/api/policies'))[0]));
+    },
+  );
+
   await context.test('effective_settings has the value that applies, its source, and the other values', async () => {
     await channel.assertQueue('set', { arguments: { 'x-max-length': 30, 'x-overflow': 'drop-head', expires: 1 } });
     const definition = { 'max-length': 20, overflow: 'reject-publish', expires: 900_000 };

@@ -5,6 +5,7 @@ import { POLICY_SUBJECTS } from '../../../../../cluster/metadata/policy-rules.ts
 import { hiddenMembers } from '../../../../admin/hidden-values.ts';
 import { type PlainObject, policyJson } from '../../../../admin/records.ts';
 import { policyFromJson } from '../../../../admin/vhosts/policy-operations.ts';
+import { wantedOf } from '../../../../http/list-query.ts';
 import { json, NO_CONTENT, type Route } from '../../../../http/route.ts';
 import { checkUnrestricted } from '../../restrictions.ts';
 import { existing, putAnswer, sortedByName, unpagedList } from './answers.ts';
@@ -31,11 +32,15 @@ const BODY = {
 export const policyRoutes: readonly Route[] = KINDS.flatMap(({ base, table, tag, one, many }): Route[] => {
   const isOperator = table === 'operatorPolicies';
   const path = `${base}/:vhost/:name`;
-  const list: Route['handle'] = ({ params: { vhost }, user, query }, { records }) => {
+  const list: Route['handle'] = async ({ params: { vhost }, user, query }, { records, objects }) => {
     const found = [...records.rows(table)].filter((row) =>
       vhost === undefined ? user.mayList(row.vhost) : row.vhost === vhost,
     );
-    return unpagedList(found.map(shownPolicy), sortedByName(query));
+    // RabbitMQ does not have this key, so a response has it only if the request names it.
+    const isCounted = found.length > 0 && wantedOf(query).keys?.has('queue_count') === true;
+    const counts = isCounted ? await objects.queueCountsOfPolicies() : null;
+    const shown = found.map((row) => ({ ...shownPolicy(row), ...(counts && { queue_count: counts.get(row) ?? 0 }) }));
+    return unpagedList(shown, sortedByName(query));
   };
   return [
     {

@@ -1,13 +1,13 @@
 /** The lists of policies and operator policies, and the page of one policy. */
 
 import { href, navigate, queryValue } from '../../address.ts';
-import { ApiError, path } from '../../api/client.ts';
+import { ApiError, path, withQuery } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
 import { DialogButton } from '../../components/dialog.tsx';
 import { Filter, matchesFilter } from '../../components/list-controls.tsx';
 import { Empty, Loaded, Page, Section } from '../../components/page.tsx';
 import { type Column, Table } from '../../components/table.tsx';
-import { Facts, Name, Pairs } from '../../components/text.tsx';
+import { Count, Facts, Name, Pairs } from '../../components/text.tsx';
 import { Explain } from '../../findings/explain.tsx';
 import { shellWord } from '../../format.ts';
 import { inVhost, selectedVhost, vhostOption } from '../../state/preferences.ts';
@@ -24,6 +24,9 @@ import {
 import { PreviewedDelete } from './previewed-change.tsx';
 
 type PolicyName = Pick<Policy, 'vhost' | 'name'>;
+type ListedPolicy = Policy & { readonly queue_count?: number };
+
+const LISTED_KEYS = 'vhost,name,pattern,apply-to,definition,priority,queue_count';
 
 export function PoliciesPage() {
   const option = `-p ${shellWord(selectedVhost.value || '/')}`;
@@ -61,14 +64,19 @@ function PolicyList({
   readonly example: string;
   readonly children: string;
 }) {
-  const policies = useApi<readonly Policy[]>(inVhost(kind.base));
-  const columns: readonly Column<Policy>[] = [
+  const policies = useApi<readonly ListedPolicy[]>(withQuery(inVhost(kind.base), { columns: LISTED_KEYS }));
+  const columns: readonly Column<ListedPolicy>[] = [
     { title: 'Name', cell: ({ vhost, name }) => <Name text={name} href={href`${kind.base}/${vhost}/${name}`} /> },
     { title: 'Virtual host', priority: 2, cell: ({ vhost }) => <Name text={vhost} /> },
     { title: 'Pattern', priority: 2, cell: ({ pattern }) => <Pattern text={pattern} /> },
     { title: 'Apply to', priority: 3, cell: (policy) => APPLY_TO[policy['apply-to']] },
     { title: 'Definition', isWrapped: true, cell: ({ definition }) => <Pairs of={definition} /> },
     { title: 'Priority', priority: 2, isNumber: true, cell: ({ priority }) => priority },
+    {
+      title: 'Queues',
+      isNumber: true,
+      cell: (policy) => policy['apply-to'] !== 'exchanges' && <Count value={policy.queue_count} />,
+    },
   ];
   const add = hasTag(kind.tag) && (
     <DialogButton text={`Add ${kind.noun}`} kind={kind === USER_POLICIES ? 'primary' : 'plain'}>

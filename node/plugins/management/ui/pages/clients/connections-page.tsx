@@ -1,5 +1,6 @@
-/** The list of connections. Blocked and throttled connections come first. */
+/** The list of connections. Those that are blocked, throttled or stuck come first. */
 
+import { href } from '../../address.ts';
 import { sparklineQuery } from '../../charts/range.ts';
 import { Sparkline } from '../../charts/sparkline.tsx';
 import { dataRates } from '../../charts/specs.ts';
@@ -14,6 +15,11 @@ import { ConnectionLink, shortName } from './links.tsx';
 import type { Connection } from './types.ts';
 import './clients.css';
 
+const OWNER_CHANGES: Readonly<Record<string, Partial<Column<Connection>>>> = {
+  User: { priority: 1 },
+  Node: { priority: 2, isOptional: false },
+};
+
 const COLUMNS: readonly Column<Connection>[] = [
   {
     title: 'Name',
@@ -27,16 +33,17 @@ const COLUMNS: readonly Column<Connection>[] = [
   },
   {
     title: 'State',
-    sort: 'state',
-    fields: ['state', 'held_by', 'held_since'],
+    sort: 'condition',
+    fields: ['state', 'condition', 'condition_queue', 'vhost', 'held_by', 'held_since'],
     isWrapped: true,
     cell: (row) => (
       <>
-        <ClientState state={row.state} /> <small class="second-line">{throttleText(row)}</small>
+        <ClientState state={row.condition ?? row.state} />{' '}
+        <small class="second-line">{throttleText(row) || <ConsumedQueue {...row} />}</small>
       </>
     ),
   },
-  ...OWNER_COLUMNS.map((column) => (column.sort === 'user' ? { ...column, priority: 1 as const } : column)),
+  ...OWNER_COLUMNS.map((column) => ({ ...column, ...OWNER_CHANGES[column.title] })),
   {
     title: 'Client',
     sort: 'client_properties.product',
@@ -44,12 +51,12 @@ const COLUMNS: readonly Column<Connection>[] = [
     priority: 3,
     cell: (row) => <Name text={productOf(row)} />,
   },
+  { title: 'Protocol', sort: 'protocol', priority: 3, cell: (row) => row.protocol },
   {
-    title: 'Protocol',
-    sort: 'protocol',
-    fields: ['protocol', 'ssl'],
-    priority: 3,
-    cell: ({ protocol, ssl }) => (ssl ? `${protocol}, TLS` : protocol),
+    title: 'TLS',
+    sort: 'ssl',
+    priority: 2,
+    cell: ({ ssl }) => (ssl ? 'yes' : ssl === false && <span class="dim">no</span>),
   },
   { title: 'Address', sort: 'name', isOptional: true, cell: (row) => row.name },
   { title: 'TLS version', sort: 'ssl_protocol', isOptional: true, cell: (row) => row.ssl_protocol },
@@ -92,15 +99,24 @@ export function ConnectionsPage() {
           label="Connections"
           noun="connection"
           path={call}
-          query={sparklineQuery('data_rates')}
+          query={{ ...sparklineQuery('data_rates'), sort_stable: true }}
           columns={COLUMNS}
           fields={[]}
           keyOf={({ name }) => name}
-          order={{ key: 'state', isReverse: false }}
+          order={{ key: 'condition', isReverse: true }}
           empty={empty}
         />
       </div>
     </Page>
+  );
+}
+
+function ConsumedQueue({ vhost, condition_queue: queue }: Connection) {
+  if (queue === undefined) return null;
+  return (
+    <>
+      on <Name text={queue} href={href`queues/${vhost}/${queue}`} />
+    </>
   );
 }
 

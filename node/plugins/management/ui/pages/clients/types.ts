@@ -16,6 +16,9 @@ export interface Connection extends Client {
   /** Only AMQP 1.0 has it. */
   readonly container_id?: string;
   readonly subscriptions?: readonly Subscription[];
+  /** `stuck` or `slow` for a consumer of `condition_queue`, or a state such as `blocked`. */
+  readonly condition?: string;
+  readonly condition_queue?: string;
   /** The reason why the node does not read the connection, and since when (Unix ms). */
   readonly held_by?: string | null;
   readonly held_since?: number | null;

@@ -1,0 +1,36 @@
+/** Which consumers mark their connection as stuck or slow. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SLOW_MS } from '../../../node/admin/objects/queue-condition.ts';
+import { slowConsumersOf } from '../../../node/admin/objects/slow-consumers.ts';
+import type { Topology } from '../../../node/broker/topology/topology.ts';
+
+const FULL = { isActive: true, isOpen: true, prefetch: 5, unsettled: 5, oldestUnsettledMs: SLOW_MS, noCreditMs: null };
+
+/** Returns the conditions of one connection that has a consumer on each of the queues. */
+async function conditions(...queues: readonly (readonly [ready: number, consumer: object])[]): Promise<string[]> {
+  const destinations = queues.map(([ready, own], id) => {
+    const consumers = () => [{ ...FULL, description: { connectionName: 'c' }, ...own }];
+    const queue = { isLed: true, definition: { name: `q${id}` }, status: () => ({ ready }), consumers };
+    return [id, { queue, isGone: false }] as const;
+  });
+  const found = await slowConsumersOf({ queuesById: new Map(destinations) } as unknown as Topology);
+  return found.map(({ condition, queue }) => `${condition} ${queue}`);
+}
+
+for (const [what, ready, consumer, expected] of [
+  ['has had a full prefetch for a minute while messages wait', 1, {}, ['stuck q0']],
+  ['does not read its socket', 1, { unsettled: 1, isOpen: false }, ['stuck q0']],
+  ['holds an old message while none waits', 0, {}, ['slow q0']],
+  ['holds an old message and can take more', 1, { unsettled: 1 }, ['slow q0']],
+  ['holds only young messages', 1, { oldestUnsettledMs: SLOW_MS - 1 }, []],
+  ['waits behind the single active consumer', 1, { isActive: false, unsettled: 0, oldestUnsettledMs: null }, []],
+] as const) {
+  test(`the condition of a consumer that ${what}`, async () => {
+    assert.deepEqual(await conditions([ready, consumer]), expected);
+  });
+}
+
+test('a connection has the condition of its worst consumer', async () => {
+  assert.deepEqual(await conditions([0, {}], [1, {}], [0, {}]), ['stuck q1']);
+});
