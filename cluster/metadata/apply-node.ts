@@ -38,24 +38,37 @@ import { cleanSessionQueues } from './subscription-queue.ts';
 type RegisterNode = Extract<Command, { type: 'register-node' }>;
 
 export function registerNode(state: MetadataState, command: RegisterNode, index: number): Removal | CommandReply {
-  const { node, featureLevel = FIRST_FEATURE_LEVEL } = command;
-  const before = state.get('nodes', node.nodeId);
+  const before = state.get('nodes', command.node.nodeId);
   const isAlone = state.size('nodes') === (before === null ? 0 : 1);
   const reason = whyNotRegistered(state, command, before, isAlone);
   if (reason !== null) return { type: 'refused', reason };
+  const life = beginLife(state, command, before, isAlone, index);
+  if (before !== null) return life;
+  removeAtOnce(life);
+  return { type: 'created', index };
+}
+
+/** Removes what ended with the node's former process, and then stores the new one. */
+function* beginLife(
+  state: MetadataState,
+  { node, featureLevel = FIRST_FEATURE_LEVEL }: RegisterNode,
+  before: NodeDefinition | null,
+  isAlone: boolean,
+  index: number,
+): Removal {
   state.batchParts.dropOf(node.nodeId);
   for (const queue of state.queuesByOwner.list(node.nodeId)) {
-    if (queue.owner !== null && queue.owner.incarnation < node.incarnation) removeAtOnce(removeQueue(state, queue));
+    if (queue.owner !== null && queue.owner.incarnation < node.incarnation) yield* removeQueue(state, queue);
   }
-  if (before !== null) removeAtOnce(endTransientCopies(state, before));
+  if (before !== null) yield* endTransientCopies(state, before);
   if (isAlone) {
-    for (const exchange of state.transientExchanges.list('')) removeAtOnce(removeExchange(state, exchange));
+    for (const exchange of state.transientExchanges.list('')) yield* removeExchange(state, exchange);
   }
   // The founder joined at index 0, which is not stored.
   const joinedAt = before === null ? (state.size('nodes') === 0 ? 0 : index) : (before.joinedAt ?? 0);
   state.put('nodes', rowOf(node, before, joinedAt));
   if (isAlone) raiseFeatureLevel(state, featureLevel);
-  return before === null ? { type: 'created', index } : electAfterRegister(state, node.nodeId);
+  if (before !== null) yield* electAfterRegister(state, node.nodeId);
 }
 
 /** Returns the reason to refuse the registration, or null. @param before the node's row from its last start */

@@ -94,6 +94,14 @@ for (const { what, command, rows } of removals) {
   });
 }
 
+test('the exclusive queues of a node that has restarted are removed in limited steps', () => {
+  const state = stateOf(declared);
+  const begun = begin(state, { type: 'register-node', node: node({ incarnation: 2 }) }, 1_000_000);
+  assert.ok(isStepped(begun) && begun.changesSoFar.length <= ROWS_AT_ONCE_MAX);
+  assert.ok(begun.step(Number.POSITIVE_INFINITY));
+  assert.equal(begun.applied.changes.filter(({ after }) => after === null).length, many);
+});
+
 test('a removal of few rows needs one step', () => {
   const state = stateOf([putVhost(), declareExchange(), declareQueue(), declareBinding()]);
   const begun = begin(state, deleteExchange('x'), 9);
