@@ -6,7 +6,7 @@
  * batch can no longer be undone and the listeners know its changes. So no client can log in as a user whose creation
  * may be undone, and no code looks for the live object of a queue that does not exist yet.
  */
-import type { Change, MetadataTables, TableName } from '../metadata/definitions.ts';
+import type { Change, MetadataTables, QueueDefinition, TableName } from '../metadata/definitions.ts';
 import { isInternalQueue } from '../metadata/internal-queue.ts';
 import { keyOfRow } from '../metadata/keys.ts';
 import type { MetadataState } from '../metadata/state.ts';
@@ -23,6 +23,8 @@ interface VisibleRows {
 export class NotifiedView implements MetadataView {
   private readonly state: MetadataState;
   private readonly differing = new Map<TableName, VisibleRows>();
+  /** The number of visible queues by vhost, while queues differ. Null until a reader asks. */
+  private queueCounts: Map<string, number> | null = null;
 
   constructor(state: MetadataState) {
     this.state = state;
@@ -42,11 +44,13 @@ export class NotifiedView implements MetadataView {
   /** Makes a change visible, because its listeners are being notified. */
   show(change: Change): void {
     this.differing.get(change.table)?.rows.set(change.key, change.after);
+    if (change.table === 'queues' && this.queueCounts !== null) recount(this.queueCounts, change.before, change.after);
   }
 
   /** Makes all changes visible, because all listeners know them or the batch was undone. */
   showAll(): void {
     this.differing.clear();
+    this.queueCounts = null;
   }
 
   get<T extends TableName>(table: T, key: string): MetadataTables[T] | null {
@@ -62,8 +66,11 @@ export class NotifiedView implements MetadataView {
   }
 
   size(table: TableName): number {
-    const differing = this.differing.get(table);
-    return differing === undefined ? this.state.size(table) : count(this.rows(table));
+    let size = this.state.size(table);
+    for (const [key, row] of this.differing.get(table)?.rows ?? []) {
+      size += Number(row !== null) - Number(this.state.get(table, key) !== null);
+    }
+    return size;
   }
 
   bindingsFrom(vhost: string, source: string): Iterable<MetadataTables['bindings']> {
@@ -94,7 +101,18 @@ export class NotifiedView implements MetadataView {
   }
 
   queueCount(vhost: string): number {
-    return this.differing.has('queues') ? count(this.queuesOf(vhost)) : this.state.queueCount(vhost);
+    const differing = this.differing.get('queues');
+    if (differing === undefined) return this.state.queueCount(vhost);
+    this.queueCounts ??= this.countQueues(differing);
+    return this.queueCounts.get(vhost) ?? 0;
+  }
+
+  private countQueues(differing: VisibleRows): Map<string, number> {
+    const { state } = this;
+    const counts = new Map([...state.queuesByVhost.names()].map((vhost) => [vhost, state.queueCount(vhost)]));
+    for (const key of differing.rows.keys())
+      recount(counts, state.get('queues', key), visibleRow<'queues'>(differing, key));
+    return counts;
   }
 
   private group<T extends TableName>(
@@ -130,8 +148,8 @@ function visibleRow<T extends TableName>(differing: VisibleRows, key: string): M
   return (differing.rows.get(key) ?? null) as MetadataTables[T] | null;
 }
 
-function count(rows: Iterable<unknown>): number {
-  let found = 0;
-  for (const _row of rows) found++;
-  return found;
+function recount(counts: Map<string, number>, before: QueueDefinition | null, after: QueueDefinition | null): void {
+  const queue = before ?? after;
+  if (queue === null || isInternalQueue(queue)) return;
+  counts.set(queue.vhost, (counts.get(queue.vhost) ?? 0) + Number(after !== null) - Number(before !== null));
 }
