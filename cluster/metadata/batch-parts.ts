@@ -25,6 +25,8 @@ export interface PartRow {
   readonly text: string | null;
 }
 
+export type StoredPart = PartRow & { readonly text: string };
+
 export class BatchParts {
   private readonly batches = new Map<string, Map<number, string>>();
   private chars = 0;
@@ -45,7 +47,7 @@ export class BatchParts {
     return null;
   }
 
-  /** Adds a part that was read from disk or a snapshot. Checks no limit and records no change. */
+  /** Adds a part that was read from disk. Checks no limit and records no change. */
   restore(batchId: string, part: number, text: string): void {
     let parts = this.batches.get(batchId);
     if (parts === undefined) {
@@ -54,6 +56,15 @@ export class BatchParts {
     }
     this.chars += text.length - (parts.get(part)?.length ?? 0);
     parts.set(part, text);
+  }
+
+  /** Replaces all parts by those of a snapshot. Checks no limit. */
+  replaceAll(parts: readonly StoredPart[]): void {
+    for (const batchId of this.batches.keys()) this.drop(batchId);
+    for (const row of parts) {
+      this.restore(row.batchId, row.part, row.text);
+      this.changed.set(rowKey(row.batchId, String(row.part)), row);
+    }
   }
 
   /** Returns the texts of parts 0 to `count - 1`, or the number of the first missing part. */

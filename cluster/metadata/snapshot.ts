@@ -6,7 +6,7 @@
  * queue id, and unfinished batches. The value of a row is JSON. Reading checks the version and the key of
  * each row. The result is equal to the original except for the order of rows, which has no meaning.
  */
-import type { BatchParts } from './batch-parts.ts';
+import type { PartRow, StoredPart } from './batch-parts.ts';
 import { type Change, type MetadataTables, rowKey, type TableName } from './definitions.ts';
 import { fromJson, toJson } from './json-text.ts';
 import { keyOfRow, TABLE_NAMES } from './keys.ts';
@@ -22,22 +22,31 @@ export interface MetadataRow {
   readonly value: string | null;
 }
 
+/** Table -> key -> value. */
+export type StoredRows = ReadonlyMap<string, ReadonlyMap<string, string>>;
+
 const MACHINE_TABLE = 'machine';
 const PARTS_TABLE = 'batchParts';
 const VERSION_KEY = 'version';
 const LAST_QUEUE_ID_KEY = 'lastQueueId';
 
-/** Iterates over all rows. */
-export function* rowsOf(state: MetadataState): IterableIterator<MetadataRow> {
-  yield* machineRows(state);
-  for (const { batchId, part, text } of state.batchParts.all()) {
-    yield { table: PARTS_TABLE, key: rowKey(batchId, String(part)), value: text };
-  }
-  for (const table of TABLE_NAMES) yield* tableRows(state, table);
+/**
+ * Returns all rows as they are now. Rows are immutable, so this only copies references. Each row is converted to text
+ * during the iteration, and the state may change meanwhile.
+ */
+export function rowsOf(state: MetadataState): Iterable<MetadataRow> {
+  const own = [...machineRows(state), ...[...state.batchParts.all()].map(rowOfPart)];
+  const tables = TABLE_NAMES.map((table) => ({ table, rows: [...state.rows(table)] }));
+  return (function* () {
+    yield* own;
+    for (const { table, rows } of tables) {
+      for (const row of rows) yield { table, key: keyOfRow(table, row), value: toJson(row) };
+    }
+  })();
 }
 
-function* tableRows<T extends TableName>(state: MetadataState, table: T): IterableIterator<MetadataRow> {
-  for (const row of state.rows(table)) yield { table, key: keyOfRow(table, row), value: toJson(row) };
+function rowOfPart({ batchId, part, text }: PartRow): MetadataRow {
+  return { table: PARTS_TABLE, key: rowKey(batchId, String(part)), value: text };
 }
 
 /**
@@ -54,9 +63,7 @@ export function machineRows(state: MetadataState): MetadataRow[] {
 /** Returns the rows to write after a command: the latest value of each changed row. */
 export function rowsToSave(state: MetadataState, changes: readonly Change[]): MetadataRow[] {
   const rows = changes.map(rowOfChange);
-  for (const { batchId, part, text } of state.batchParts.takeChanged()) {
-    rows.push({ table: PARTS_TABLE, key: rowKey(batchId, String(part)), value: text });
-  }
+  for (const part of state.batchParts.takeChanged()) rows.push(rowOfPart(part));
   if (changes.some(mayChangeMachine)) rows.push(...machineRows(state));
   return rows;
 }
@@ -71,11 +78,29 @@ function rowOfChange(change: Change): MetadataRow {
 }
 
 /**
- * Creates the state from the rows of the store (table -> key -> value).
+ * Creates the state from the rows of the store.
  * @throws Error for rows of a later version, and for damaged ones
  */
-export function stateFromRows(rows: ReadonlyMap<string, ReadonlyMap<string, string>>): MetadataState {
+export function stateFromRows(rows: StoredRows): MetadataState {
   const state = new MetadataState();
+  state.lastQueueId = lastQueueIdIn(rows);
+  for (const { batchId, part, text } of partsIn(rows)) state.batchParts.restore(batchId, part, text);
+  for (const table of TABLE_NAMES) {
+    for (const [key, text] of rows.get(table) ?? []) {
+      try {
+        state.restore(table, key, parseRow(table, key, text));
+      } catch (error) {
+        // The row is damaged: it is valid JSON, but lacks a field that its key or an index needs.
+        if (error instanceof TypeError) throw new Error(`row ${key} of table ${table} is malformed`, { cause: error });
+        throw error;
+      }
+    }
+  }
+  return state;
+}
+
+/** @throws Error for rows of a later version */
+export function lastQueueIdIn(rows: StoredRows): number {
   const machine = rows.get(MACHINE_TABLE);
   const version = machine?.get(VERSION_KEY) ?? String(ROWS_VERSION);
   if (version !== String(ROWS_VERSION)) {
@@ -85,32 +110,24 @@ export function stateFromRows(rows: ReadonlyMap<string, ReadonlyMap<string, stri
   if (!/^\d{1,15}$/.test(lastQueueId)) {
     throw new Error(`the highest queue id in the metadata is '${lastQueueId.slice(0, 20)}', expected a whole number`);
   }
-  state.lastQueueId = Number(lastQueueId);
-  for (const [key, text] of rows.get(PARTS_TABLE) ?? []) restorePart(state.batchParts, key, text);
-  for (const table of TABLE_NAMES) {
-    for (const [key, text] of rows.get(table) ?? []) restoreRow(state, table, key, text);
-  }
-  return state;
+  return Number(lastQueueId);
 }
 
-function restorePart(parts: BatchParts, key: string, text: string): void {
-  const words: unknown = JSON.parse(key);
-  if (!Array.isArray(words) || typeof words[0] !== 'string') throw new Error(`row ${key} is not a part of a batch`);
-  parts.restore(words[0], Number(words[1]), text);
+export function partsIn(rows: StoredRows): StoredPart[] {
+  return [...(rows.get(PARTS_TABLE) ?? [])].map(([key, text]) => {
+    const words: unknown = JSON.parse(key);
+    if (!Array.isArray(words) || typeof words[0] !== 'string') throw new Error(`row ${key} is not a part of a batch`);
+    return { batchId: words[0], part: Number(words[1]), text };
+  });
 }
 
-function restoreRow<T extends TableName>(state: MetadataState, table: T, key: string, text: string): void {
-  try {
-    // Safe: this program wrote the text, and the store has verified its checksum. The key is checked below.
-    const row = completed(table, fromJson(text)) as MetadataTables[T];
-    const ownKey = keyOfRow(table, row);
-    if (ownKey !== key) throw new Error(`row ${key} of table ${table} holds the row ${ownKey}`);
-    state.restore(table, key, row);
-  } catch (error) {
-    // The row is damaged: it is valid JSON, but lacks a field that its key or an index needs.
-    if (error instanceof TypeError) throw new Error(`row ${key} of table ${table} is malformed`, { cause: error });
-    throw error;
-  }
+/** @throws Error if the text is not the row with that key */
+export function parseRow<T extends TableName>(table: T, key: string, text: string): MetadataTables[T] {
+  // Safe: this program wrote the text, and the store or the link has verified it. The key is checked below.
+  const row = completed(table, fromJson(text)) as MetadataTables[T];
+  const ownKey = keyOfRow(table, row);
+  if (ownKey !== key) throw new Error(`row ${key} of table ${table} holds the row ${ownKey}`);
+  return row;
 }
 
 /** Adds the field `replication`, which rows of earlier releases lack. */
@@ -119,55 +136,4 @@ function completed(table: TableName, row: unknown): unknown {
   // fields.
   const isOld = table === 'queues' && typeof row === 'object' && row !== null && !('replication' in row);
   return isOld ? { ...row, replication: null } : row;
-}
-
-/** Changes `state` to match the rows of a snapshot, and returns the changes. Equal rows stay as they are. */
-export function installRows(state: MetadataState, rows: ReadonlyMap<string, ReadonlyMap<string, string>>): Change[] {
-  const target = stateFromRows(rows);
-  for (const table of TABLE_NAMES) installTable(state, target, table);
-  for (const batchId of new Set([...state.batchParts.all()].map((row) => row.batchId))) state.batchParts.drop(batchId);
-  for (const { batchId, part, text } of target.batchParts.all()) {
-    if (text !== null) state.batchParts.restore(batchId, part, text);
-  }
-  state.batchParts.takeChanged();
-  state.lastQueueId = target.lastQueueId;
-  return state.takeChanges();
-}
-
-function installTable<T extends TableName>(state: MetadataState, target: MetadataState, table: T): void {
-  for (const row of [...state.rows(table)]) {
-    if (target.get(table, keyOfRow(table, row)) === null) state.remove(table, row);
-  }
-  for (const row of target.rows(table)) {
-    const before = state.get(table, keyOfRow(table, row));
-    if (before === null || toJson(before) !== toJson(row)) state.put(table, row);
-  }
-}
-
-/** Encodes all rows as one text for another node: the version, then one line of JSON per row. */
-export function encodeSnapshot(state: MetadataState): string {
-  const lines = [String(ROWS_VERSION)];
-  for (const row of rowsOf(state)) lines.push(JSON.stringify([row.table, row.key, row.value]));
-  return lines.join('\n');
-}
-
-/** Decodes the text of `encodeSnapshot`. @throws Error for a later version or an invalid text */
-export function decodeSnapshot(text: string): Map<string, Map<string, string>> {
-  const lines = text.split('\n');
-  if (lines[0] !== String(ROWS_VERSION)) {
-    throw new Error(`metadata snapshot has version ${lines[0]?.slice(0, 20)}, this release reads ${ROWS_VERSION}`);
-  }
-  const tables = new Map<string, Map<string, string>>();
-  for (let i = 1; i < lines.length; i++) {
-    const row: unknown = JSON.parse(lines[i]!);
-    if (!isRow(row)) throw new Error(`line ${i + 1} of a metadata snapshot is not a row`);
-    let rows = tables.get(row[0]);
-    if (rows === undefined) tables.set(row[0], (rows = new Map()));
-    rows.set(row[1], row[2]);
-  }
-  return tables;
-}
-
-function isRow(value: unknown): value is [string, string, string] {
-  return Array.isArray(value) && value.length === 3 && value.every((word) => typeof word === 'string');
 }

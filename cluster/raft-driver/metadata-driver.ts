@@ -20,9 +20,9 @@ import type { RaftStore } from '../../storage/raft/raft-store-api.ts';
 import type { Command, CommandReply } from '../metadata/commands.ts';
 import type { NodeDefinition } from '../metadata/definitions.ts';
 import { type DiskStart, lostWritesText, otherHistoryText } from '../metadata/disk-starts.ts';
+import { TABLE_NAMES } from '../metadata/keys.ts';
 import { nodeNameOf } from '../metadata/node-names.ts';
-import { decodeSnapshot, encodeSnapshot, stateFromRows } from '../metadata/snapshot.ts';
-import { unfinishedRows, withRows } from '../metadata/staged-rows.ts';
+import { type MetadataRow, stateFromRows } from '../metadata/snapshot.ts';
 import type { MetadataState } from '../metadata/state.ts';
 import {
   type MetadataClient,
@@ -43,11 +43,11 @@ import { foundingEntry } from '../raft/port-conversion.ts';
 import type { RaftLogLine } from '../raft/port-logger.ts';
 import { RaftGroup } from '../raft/raft-group.ts';
 import type { ElectionHurry, RaftMessage, RaftStatus, ReceivedSnapshot } from '../raft/raft-group-api.ts';
-import { RaftLog } from '../raft/raft-log.ts';
+import { type HardStateText, RaftLog } from '../raft/raft-log.ts';
 import { type Pace, TICK_MS } from '../time/pace.ts';
 import type { Timers } from '../time/timers.ts';
 import { AppliedWatch } from './applied-watch.ts';
-import { indexToCompact } from './log-compaction.ts';
+import { indexToCompact, isShort } from './log-compaction.ts';
 import { MetadataApplier } from './metadata-applier.ts';
 import { whyNoMajority } from './missing-voters.ts';
 import { ProposalIntake } from './proposal-intake.ts';
@@ -55,6 +55,7 @@ import { COMMAND_CHARS_MAX, type ProposalRoute, type ProposalSink, Proposals } f
 import { type LoadedRaft, RaftStoreRows } from './raft-store-rows.ts';
 import { type LocalRaft, RaftTransport } from './raft-transport.ts';
 import { type Founding, type OwnStarts, Registration } from './registration.ts';
+import { SnapshotSource } from './snapshot-source.ts';
 import { StartRefused } from './start-refused.ts';
 import { VoteGuard } from './vote-guard.ts';
 
@@ -101,9 +102,11 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
   readonly starts: readonly DiskStart[];
   private readonly options: MetadataDriverOptions;
   private readonly storeRows: RaftStoreRows;
-  private readonly loaded: LoadedRaft;
+  /** Without the rows, and from the start of the group on without the entries, so that their memory is freed. */
+  private loaded: Omit<LoadedRaft, 'rows'>;
   private readonly state: MetadataState;
   private readonly applier: MetadataApplier;
+  private readonly snapshots: SnapshotSource;
   private readonly network: PeerNetwork | null;
   private readonly transport: RaftTransport | null;
   private readonly intake: ProposalIntake | null;
@@ -127,19 +130,19 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
   constructor(options: MetadataDriverOptions) {
     this.options = options;
     this.storeRows = new RaftStoreRows(options.store);
-    this.loaded = this.storeRows.load();
+    const { rows, ...loaded } = this.storeRows.load();
+    this.loaded = loaded;
     const { incarnation, startToken: token } = options.node;
     this.starts = token === undefined ? [] : [...this.loaded.starts, { incarnation, token }];
-    const unfinished = unfinishedRows(this.loaded.rows);
-    this.state = stateFromRows(withRows(this.loaded.rows, unfinished));
-    if (unfinished.length > 0) this.storeRows.saveRows(unfinished, this.loaded.appliedIndex);
+    this.state = stateFromRows(rows);
     this.applied = this.loaded.appliedIndex;
-    this.applier = new MetadataApplier(this.state, options.turn, {
-      saveRows: (rows, index) => this.storeRows.saveRows(rows, index),
+    this.applier = new MetadataApplier(this.state, this.applied, options.turn, {
+      saveRows: (changed, index) => this.storeRows.saveRows(changed, index),
       saveMembership: (membership, index) => {
         this.lastMembershipIndex = index;
         this.storeRows.saveMembership(membership, index);
       },
+      sync: (done) => this.storeRows.sync(done),
       onApplied: (index, term, proposal, reply) => {
         this.applied = index;
         this.proposals.onApplied(index, term, proposal, reply);
@@ -147,6 +150,7 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
       },
       onFault: (error) => this.onFatal(error),
     });
+    this.snapshots = new SnapshotSource(this.applier, options.turn);
     this.proposals = new Proposals(options.node, TICK_MS, this.route(), this.watch);
     this.network = options.network ?? null;
     this.votes = new VoteGuard(this.network);
@@ -263,7 +267,8 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
       if (error === null) this.driverState = 'running';
       done(error);
     });
-    this.startGroup(this.loaded.isNew && founding !== null ? this.foundLog(node.nodeId) : this.loaded);
+    if (this.loaded.isNew && founding !== null) this.foundLog(node.nodeId);
+    this.startGroup();
   }
 
   /** Refuses all unanswered proposals. The store may be closed afterwards. */
@@ -402,32 +407,32 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
     this.options.events.onFatal(error);
   }
 
-  private foundLog(nodeId: string): LoadedRaft {
+  private foundLog(nodeId: string): void {
     const { hardState, entry } = foundingEntry(nodeId);
     // This needs no callback: nothing is answered before the raft group's first commit, which is synced after this
     // write.
     this.storeRows.save(hardState, [entry], true, null);
-    return { ...this.loaded, hardState, entries: [entry] };
+    this.loaded = { ...this.loaded, hardState, entries: [entry] };
   }
 
-  private startGroup(loaded: LoadedRaft): void {
+  private startGroup(): void {
     const { node, turn, random, timers, events } = this.options;
-    const takeSnapshot = () => {
-      this.applier.settle();
-      return { index: this.applied, text: encodeSnapshot(this.state) };
-    };
-    this.log = new RaftLog(loaded.hardState, loaded.membership, loaded.compacted, loaded.entries, takeSnapshot);
+    const { hardState, membership, compacted, entries, appliedIndex } = this.loaded;
+    this.loaded = { ...this.loaded, entries: [] };
+    this.log = new RaftLog(hardState, membership, compacted, entries, (log) => this.snapshots.take(log));
     this.group = new RaftGroup({
       nodeId: node.nodeId,
       log: this.log,
-      appliedIndex: loaded.appliedIndex,
+      appliedIndex,
       turn,
       random,
       passedTicks: () => this.options.pace?.passedTicks ?? 0,
-      persistence: this.storeRows,
+      persistence: {
+        save: (...words) => this.storeRows.save(...words),
+        replace: (...words) => this.install(...words),
+      },
       events: {
         onCommitted: (entries) => this.applier.push(entries),
-        onSnapshot: (snapshot) => this.onSnapshot(snapshot),
         onLeader: (leader, term) => this.onLeader(leader, term),
         onMessage: (message) => (this.transport === null ? events.onMessage(message) : this.transport.send(message)),
         onLostWrites: () => this.storeRows.saveLostWrites(() => this.refuseDisk(lostWritesText(node))),
@@ -489,6 +494,7 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
 
   private tick(ticks = 1): void {
     this.group?.tick(ticks);
+    this.snapshots.tick(ticks, this.transport?.isSendingSnapshot === true);
     this.watch.tick();
     this.proposals.tick(this.applier.isBusy, !this.options.store.isWritable, this.group?.hasSlowSyncs === true);
     this.registration.tick();
@@ -502,10 +508,18 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
     this.registration.onLeader(isOther ? 'other' : 'none', this.network === null);
   }
 
-  private onSnapshot(snapshot: ReceivedSnapshot): void {
+  private install(snapshot: ReceivedSnapshot, hardState: HardStateText | null, onSaved: () => void): void {
+    const commit = (mark: MetadataRow, done: () => void): void =>
+      this.storeRows.replace(snapshot, [mark], hardState, () => {
+        onSaved();
+        done();
+      });
+    this.applier.push([{ type: 'snapshot', snapshot, commit, onInstalled: () => this.onInstalled(snapshot) }]);
+  }
+
+  private onInstalled(snapshot: ReceivedSnapshot): void {
     this.applied = snapshot.index;
     this.appliedTerm = snapshot.term;
-    this.applier.install(decodeSnapshot(snapshot.text), snapshot.index);
     this.proposals.onSnapshot(snapshot.term);
     for (const call of this.appliedListeners) call();
   }
@@ -523,8 +537,17 @@ export class MetadataDriver implements MetadataClient, LocalRaft, PeerListener, 
 
   private compactLog(): void {
     const { log } = this;
-    const index = log === null ? null : indexToCompact(log, this.applier.savedIndex ?? this.applied);
-    if (log === null || index === null) return;
+    if (log === null || isShort(log)) return;
+    const others = [...log.membership.voters, ...log.membership.learners].filter(
+      (id) => id !== this.options.node.nodeId,
+    );
+    const index = indexToCompact(log, {
+      savedIndex: this.applier.savedIndex,
+      appliedIndexes: others.map((nodeId) => this.votes.appliedIndexOf(nodeId)),
+      snapshotIndex: this.snapshots.index,
+      rowCount: TABLE_NAMES.reduce((count, table) => count + this.state.size(table), 0),
+    });
+    if (index === null) return;
     this.storeRows.compact(index, log.termOf(index));
     log.compact(index);
   }

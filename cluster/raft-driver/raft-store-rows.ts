@@ -13,8 +13,9 @@
 
 import type { RaftEntry, RaftLoaded, RaftRow, RaftSave, RaftStore } from '../../storage/raft/raft-store-api.ts';
 import type { DiskStart } from '../metadata/disk-starts.ts';
-import { decodeSnapshot, type MetadataRow } from '../metadata/snapshot.ts';
-import type { RaftPersistence, ReceivedSnapshot } from '../raft/raft-group-api.ts';
+import type { MetadataRow } from '../metadata/snapshot.ts';
+import { unfinishedRows, withRows } from '../metadata/staged-rows.ts';
+import type { ReceivedSnapshot } from '../raft/raft-group-api.ts';
 import type { HardStateText, Membership } from '../raft/raft-log.ts';
 
 const RAFT_TABLE = 'raft';
@@ -42,7 +43,7 @@ export interface LoadedRaft {
   readonly isNew: boolean;
 }
 
-export class RaftStoreRows implements RaftPersistence {
+export class RaftStoreRows {
   private readonly store: RaftStore;
   private savedVote = '';
   private savedStarts = '';
@@ -54,7 +55,7 @@ export class RaftStoreRows implements RaftPersistence {
   }
 
   /**
-   * Returns the stored state. Call it once, before anything else.
+   * Returns the stored state, in which staged rows are moved or dropped. Call it once, before anything else.
    * @throws Error if the stored values can't be the state of a node
    */
   load(): LoadedRaft {
@@ -68,6 +69,8 @@ export class RaftStoreRows implements RaftPersistence {
       const log = `the log holds entries ${firstIndex} to ${this.lastIndex}`;
       throw new Error(`the metadata is applied up to index ${appliedIndex}, but ${log}: entries are missing`);
     }
+    const unfinished = unfinishedRows(rows);
+    if (unfinished.length > 0) this.saveRows(unfinished, appliedIndex);
     const term = hardState?.term ?? 0;
     // Applied entries are committed, even if the saved commit index is lower.
     const commit = Math.max(hardState?.commit ?? 0, appliedIndex);
@@ -77,7 +80,7 @@ export class RaftStoreRows implements RaftPersistence {
       entries,
       compacted: { index: firstIndex - 1, term: compactedTerm },
       appliedIndex,
-      rows,
+      rows: withRows(rows, unfinished),
       promise: raftRows?.get(PROMISE_KEY) ?? '',
       // written by this class
       starts: this.savedStarts === '' ? [] : (JSON.parse(this.savedStarts) as readonly DiskStart[]),
@@ -98,15 +101,14 @@ export class RaftStoreRows implements RaftPersistence {
     this.store.save(save, sync, done);
   }
 
-  replace(snapshot: ReceivedSnapshot, hardState: HardStateText | null, done: () => void): void {
-    const rows: RaftRow[] = [memberRow(snapshot.membership)];
-    if (this.savedVote !== '') rows.push({ table: RAFT_TABLE, key: VOTE_KEY, value: this.savedVote });
-    if (this.savedStarts !== '') rows.push({ table: RAFT_TABLE, key: STARTS_KEY, value: this.savedStarts });
-    for (const [table, values] of decodeSnapshot(snapshot.text)) {
-      for (const [key, value] of values) rows.push({ table, key, value });
-    }
-    this.store.replaceRows(rows, snapshot.index);
-    this.appliedIndex = snapshot.index;
+  /** Replaces log and members by those of a snapshot, and saves `rows` under its index, in one synced commit. */
+  replace(
+    snapshot: ReceivedSnapshot,
+    rows: readonly MetadataRow[],
+    hardState: HardStateText | null,
+    done: () => void,
+  ): void {
+    this.saveRows([...rows, memberRow(snapshot.membership)], snapshot.index);
     this.store.compact(snapshot.index, snapshot.term);
     const save: { -readonly [K in keyof RaftSave]: RaftSave[K] } = { truncateFrom: snapshot.index + 1 };
     if (hardState !== null) save.hardState = this.hardStateToSave(hardState);
@@ -118,6 +120,11 @@ export class RaftStoreRows implements RaftPersistence {
   saveRows(rows: readonly MetadataRow[], index: number): void {
     this.appliedIndex = index;
     this.store.saveRows(rows, index);
+  }
+
+  /** Calls `done` when everything that was saved is on disk. */
+  sync(done: () => void): void {
+    this.store.save({}, true, done);
   }
 
   /**
@@ -132,20 +139,20 @@ export class RaftStoreRows implements RaftPersistence {
   /** Saves the founding promise of a node without a cluster. Calls `done` when it is synced. */
   savePromise(text: string, done: () => void): void {
     this.saveRows([{ table: RAFT_TABLE, key: PROMISE_KEY, value: text }], this.appliedIndex);
-    this.store.save({}, true, done);
+    this.sync(done);
   }
 
   /** Calls `done` when the starts are synced. */
   saveStarts(starts: readonly DiskStart[], done: () => void): void {
     this.savedStarts = JSON.stringify(starts);
     this.saveRows([{ table: RAFT_TABLE, key: STARTS_KEY, value: this.savedStarts }], this.appliedIndex);
-    this.store.save({}, true, done);
+    this.sync(done);
   }
 
   /** Marks the disk, so that it never votes in its cluster again. Calls `done` when the mark is synced. */
   saveLostWrites(done: () => void): void {
     this.saveRows([{ table: RAFT_TABLE, key: LOST_WRITES_KEY, value: 'true' }], this.appliedIndex);
-    this.store.save({}, true, done);
+    this.sync(done);
   }
 
   /** Removes the mark with the next commit. */

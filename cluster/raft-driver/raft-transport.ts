@@ -5,7 +5,7 @@
  *   RaftGroup --send--> frame --> PeerNetwork --> frame --onFrame--> RaftGroup
  *
  * A snapshot can be large. It is sent in parts over the bulk channel, as fast as the queue of that channel
- * allows. The receiver joins the parts and answers whether it accepted the snapshot. Raft must be told when a transfer
+ * allows. The receiver collects the parts and answers whether it accepted the snapshot. Raft must be told when a transfer
  * ends, because until then it sends nothing else to that follower.
  *
  * When a link ends, raft sends the lost messages again. If the link to the leader was closed, the next
@@ -15,12 +15,14 @@
  */
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import {
+  bytesOf,
   decodeRaftMessage,
+  decodeSnapshotMessage,
   decodeSnapshotPart,
   encodeRaftMessage,
-  encodeSnapshotPart,
+  encodeSnapshotParts,
+  type RaftMessageShape,
   SNAPSHOT_BYTES_MAX,
-  SNAPSHOT_PART_BYTES,
   SnapshotTakenFrame,
 } from '../../proto/peer/raft-frames.ts';
 import {
@@ -57,8 +59,7 @@ export interface LocalRaft {
 interface Outgoing {
   readonly transfer: number;
   readonly link: number;
-  readonly message: Buffer;
-  offset: number;
+  readonly parts: Iterator<Buffer, void>;
 }
 
 interface Incoming {
@@ -94,6 +95,10 @@ export class RaftTransport implements PeerListener, FrameHandler {
     }
   }
 
+  get isSendingSnapshot(): boolean {
+    return this.outgoing.size > 0;
+  }
+
   /** Sends a message, which may be lost. Reports the loss to raft in the cases where raft needs to know. */
   send(message: RaftMessage): void {
     const link = this.network.linkOf(message.to);
@@ -113,7 +118,8 @@ export class RaftTransport implements PeerListener, FrameHandler {
     const { end } = this;
     if (end === null) return;
     end.reportUnreachable(nodeId);
-    this.endTransfer(nodeId, false);
+    // Perhaps only the answer was lost. So raft offers the following entries, and repeats the snapshot if they are refused.
+    this.endTransfer(nodeId, true);
     if (this.incoming?.nodeId === nodeId) this.incoming = null;
     if (isRefused) this.hurry(nodeId, false);
   }
@@ -125,7 +131,7 @@ export class RaftTransport implements PeerListener, FrameHandler {
   onFrame(nodeId: string, link: number, frame: Uint8Array): void {
     switch (frame[0]) {
       case FrameKind.raftMessage:
-        this.stepFrom(nodeId, frame);
+        this.stepFrom(nodeId, decodeRaftMessage(frame), []);
         return;
       case FrameKind.raftSnapshotPart:
         this.takePart(nodeId, link, frame);
@@ -148,44 +154,42 @@ export class RaftTransport implements PeerListener, FrameHandler {
     if (rank >= 0) this.end?.hurryElection({ leader, ticksLeft, isGone });
   }
 
-  private stepFrom(nodeId: string, frame: Uint8Array): boolean {
-    const message = fromShape(decodeRaftMessage(frame));
+  private stepFrom(nodeId: string, shape: RaftMessageShape, text: readonly Uint8Array[]): boolean {
+    const message = fromShape(shape, text);
     if (message.from !== nodeId) throw new RangeError(`raft message of ${message.from} on the link of ${nodeId}`);
     return this.end?.step(message) ?? false;
   }
 
   private sendSnapshot(message: RaftMessage, link: number): void {
     const nodeId = message.to;
-    const bytes = link === 0 ? null : encode(message);
-    if (bytes === null || bytes.length > SNAPSHOT_BYTES_MAX) {
-      if (bytes !== null) {
-        const text = `node ${nodeId} cannot catch up: the metadata has ${bytes.length} bytes, and at most ${SNAPSHOT_BYTES_MAX} can be sent`;
+    const pieces: readonly Uint8Array[] = [encode(message), ...message.snapshot.data];
+    const bytes = bytesOf(pieces);
+    if (link === 0 || bytes > SNAPSHOT_BYTES_MAX) {
+      if (link !== 0) {
+        const text = `node ${nodeId} cannot catch up: the metadata has ${bytes} bytes, and at most ${SNAPSHOT_BYTES_MAX} can be sent`;
         this.log({ level: 'error', text });
       }
       this.end?.reportSnapshot(nodeId, false);
       return;
     }
-    this.outgoing.set(nodeId, { transfer: ++this.lastTransfer, link, message: bytes, offset: 0 });
-    this.pump(nodeId, this.lastTransfer);
+    const transfer = ++this.lastTransfer;
+    this.outgoing.set(nodeId, { transfer, link, parts: encodeSnapshotParts(transfer, pieces) });
+    this.pump(nodeId, transfer);
   }
 
   /** Sends parts of `transfer` until the channel is full, and continues when it has drained. */
   private pump(nodeId: string, transfer: number): void {
     const outgoing = this.outgoing.get(nodeId);
     if (outgoing === undefined || outgoing.transfer !== transfer) return;
-    const { link, message } = outgoing;
-    while (outgoing.offset < message.length) {
-      if (this.network.queuedBytes(nodeId) > PEER_QUEUE_HIGH_BYTES) {
-        this.network.whenDrained(nodeId, () => this.pump(nodeId, transfer));
-        return;
-      }
-      const part = encodeSnapshotPart(transfer, message, outgoing.offset);
-      if (!this.network.send(nodeId, link, PeerChannel.bulk, part)) {
+    while (this.network.queuedBytes(nodeId) <= PEER_QUEUE_HIGH_BYTES) {
+      const part = outgoing.parts.next();
+      if (part.done === true) return;
+      if (!this.network.send(nodeId, outgoing.link, PeerChannel.bulk, part.value)) {
         this.endTransfer(nodeId, false);
         return;
       }
-      outgoing.offset += SNAPSHOT_PART_BYTES;
     }
+    this.network.whenDrained(nodeId, () => this.pump(nodeId, transfer));
   }
 
   private endTransfer(nodeId: string, wasTaken: boolean): void {
@@ -208,7 +212,8 @@ export class RaftTransport implements PeerListener, FrameHandler {
     incoming.receivedBytes += bytes.length;
     if (incoming.receivedBytes < totalBytes) return;
     this.incoming = null;
-    this.answer(nodeId, link, transfer, this.stepFrom(nodeId, Buffer.concat(incoming.parts, totalBytes)));
+    const { message, text } = decodeSnapshotMessage(incoming.parts);
+    this.answer(nodeId, link, transfer, this.stepFrom(nodeId, message, text));
   }
 
   private answer(nodeId: string, link: number, transfer: number, wasTaken: boolean): void {

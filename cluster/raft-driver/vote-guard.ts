@@ -24,6 +24,11 @@ export class VoteGuard {
     this.appliedIndexes.set(nodeId, appliedIndex);
   }
 
+  /** Returns null if the node has reported nothing since this process started. */
+  appliedIndexOf(nodeId: string): number | null {
+    return this.appliedIndexes.get(nodeId) ?? null;
+  }
+
   /** Returns false for a request for this node's vote, or a vote for this node, that could elect an incomplete log. */
   admits({ type, index, reject }: RaftMessage, group: { readonly status: RaftStatus }): boolean {
     const isRequest = type === MessageType.MsgPreVote || type === MessageType.MsgVote;

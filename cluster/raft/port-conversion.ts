@@ -16,7 +16,7 @@ export function receivedSnapshot(ready: Ready): ReceivedSnapshot | null {
   return {
     index,
     term,
-    text: String(ready.snapshot.data),
+    text: ready.snapshot.data,
     membership: { voters: confState.voters, learners: confState.learners },
   };
 }

@@ -5,6 +5,7 @@
  * The build bundles the port into this file, with the patches in deploy/tooling/bundle.mjs (decision 0003).
  */
 import { type Logger, setLogger } from '@coaty/consensus.raft/ported/logger.js';
+import { ErrSnapshotTemporarilyUnavailable } from '@coaty/consensus.raft/ported/storage.js';
 
 export type { Logger } from '@coaty/consensus.raft/ported/logger.js';
 export type { Ready } from '@coaty/consensus.raft/ported/node.js';
@@ -50,6 +51,9 @@ const panicsOnly: Logger = {
 };
 
 setLogger(panicsOnly);
+
+/** Tells the port to ask for the snapshot again later. The port recognises only the class, and throws for an instance. */
+export const SNAPSHOT_NOT_READY = ErrSnapshotTemporarilyUnavailable as unknown as Error;
 
 /** The port asks its storage for this multiple of the message size limit, unlike etcd's raft. */
 export const STORAGE_SIZE_FACTOR = 8;

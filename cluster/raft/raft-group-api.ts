@@ -22,14 +22,18 @@ export interface RaftPersistence {
    * called from the event loop when the data is on disk.
    */
   save(hardState: HardStateText | null, entries: readonly RaftEntry[], sync: boolean, done: (() => void) | null): void;
-  /** Replaces state, log and members by a snapshot, in one synced commit. */
+  /**
+   * Replaces state, log and members by a snapshot. A crash must leave either the old or the new ones. `done` is called
+   * from the event loop when the new ones are on disk. Later entries continue from the snapshot.
+   */
   replace(snapshot: ReceivedSnapshot, hardState: HardStateText | null, done: () => void): void;
 }
 
 export interface ReceivedSnapshot {
   readonly index: number;
   readonly term: number;
-  readonly text: string;
+  /** In pieces. */
+  readonly text: readonly Uint8Array[];
   readonly membership: Membership;
 }
 
@@ -39,8 +43,6 @@ export interface RaftGroupEvents {
    * The listener may propose.
    */
   onCommitted(entries: readonly CommittedEntry[]): void;
-  /** Called when the state was replaced by a snapshot that is on disk. Later entries continue from it. */
-  onSnapshot(snapshot: ReceivedSnapshot): void;
   /** Called when the leader changes. `leader` is null if none is known. */
   onLeader(leader: string | null, term: number): void;
   /** Called with a message for `message.to`. It may be lost. */

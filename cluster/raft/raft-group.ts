@@ -256,7 +256,10 @@ export class RaftGroup implements Flushable {
     this.turn.markDirty(this);
   }
 
-  /** Reports whether `nodeId` accepted a snapshot. The port sends nothing else to that node until then. */
+  /**
+   * Reports the end of a transfer. The port sends nothing else to that node until then.
+   * @param wasTaken true: the port continues with the following entries. False: it sends a snapshot again
+   */
   reportSnapshot(nodeId: string, wasTaken: boolean): void {
     if (this.isStopped) return;
     const status = wasTaken ? SnapshotStatus.SnapshotFinish : SnapshotStatus.SnapshotFailure;
@@ -389,10 +392,7 @@ export class RaftGroup implements Flushable {
   private finishReady(ready: Ready, snapshot: ReceivedSnapshot | null): void {
     if (this.isStopped) return;
     try {
-      if (snapshot !== null) {
-        this.log.reset(snapshot.index, snapshot.term, snapshot.membership);
-        this.events.onSnapshot(snapshot);
-      }
+      if (snapshot !== null) this.log.reset(snapshot.index, snapshot.term, snapshot.membership);
       this.log.append(ready.entries);
       this.announceLeader();
       for (const message of ready.messages) this.events.onMessage(message);

@@ -6,7 +6,7 @@
  *   ... index 41   |   index 42   43   44   45   46   |
  *
  * Of entry `compactedIndex`, only the term is known. A follower that needs older entries gets a snapshot. The snapshot
- * is created from the applied state when the port asks for it. It lists the current members, because it must include a
+ * is prepared from the applied state when the port asks for it. It lists the current members, because it must include a
  * member that was added after the last compaction (etcd's raft has the same rule).
  *
  * Source: etcd raft, storage.go.
@@ -19,6 +19,7 @@ import {
   ErrCompacted,
   ErrUnavailable,
   HardState,
+  SNAPSHOT_NOT_READY,
   Snapshot,
   SnapshotMetadata,
   STORAGE_SIZE_FACTOR,
@@ -39,17 +40,21 @@ export interface HardStateText {
   readonly commit: number;
 }
 
-/** The applied state as one text, for a follower. */
+/** The applied state as text, for a follower. */
 export interface StateSnapshot {
   /** The snapshot contains everything up to this index. */
   readonly index: number;
-  readonly text: string;
+  /** In pieces. */
+  readonly text: readonly Uint8Array[];
 }
+
+/** Returns null if the snapshot is not ready yet. */
+type TakeSnapshot = (log: RaftLog) => StateSnapshot | null;
 
 export class RaftLog implements Storage {
   private readonly initialHardState: HardStateText;
   private readonly initialMembership: Membership;
-  private readonly takeSnapshot: () => StateSnapshot;
+  private readonly takeSnapshot: TakeSnapshot;
   /** The current members, as applied. */
   membership: Membership;
   private entries: Entry[] = [];
@@ -62,7 +67,7 @@ export class RaftLog implements Storage {
     membership: Membership,
     compacted: { readonly index: number; readonly term: number },
     entries: readonly RaftEntry[],
-    takeSnapshot: () => StateSnapshot,
+    takeSnapshot: TakeSnapshot,
   ) {
     this.initialHardState = hardState;
     this.initialMembership = membership;
@@ -102,8 +107,10 @@ export class RaftLog implements Storage {
     return [this.compactedIndex + 1, null];
   }
 
-  Snapshot(): [Snapshot, null] {
-    const { index, text } = this.takeSnapshot();
+  Snapshot(): [Snapshot, Error | null] {
+    const snapshot = this.takeSnapshot(this);
+    if (snapshot === null) return [new Snapshot(), SNAPSHOT_NOT_READY];
+    const { index, text } = snapshot;
     const [term, error] = this.Term(index);
     if (error !== null) throw error;
     const metadata = new SnapshotMetadata({ confState: toConfState(this.membership), index, term });

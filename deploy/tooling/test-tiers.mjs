@@ -379,6 +379,7 @@ export const detailTests = [
   'sim/replica-moves',
   'sim/slow-leaders',
   'sim/slow-majority',
+  'sim/snapshots',
   'sim/stored-returns',
   'sim/stream-groups',
   'sim/transient-queues',

@@ -7,6 +7,7 @@
 import type { MetadataTables, NodeDefinition, QueueDefinition, TableName } from '../../cluster/metadata/definitions.ts';
 import { fromJson } from '../../cluster/metadata/json-text.ts';
 import { canBeLost, queueNames, rowsLeftBehind } from '../../cluster/metadata/lost-rows.ts';
+import { unfinishedRows, withRows } from '../../cluster/metadata/staged-rows.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { lowerBackgroundThread } from '../../storage/database/background-thread.ts';
 import { PAUSE_MS, type Patience } from '../../storage/database/commit-gathering.ts';
@@ -83,7 +84,7 @@ async function openIn(
   const raft = await LevelRaftStore.open(dataDir.raft, turn, raftEvents, dataDir.raftSpace, raftOptions, canBeLost);
   if (acceptDamage) {
     dropLeftBehind(raft, onLoss);
-    names = queueNames(raft.loadedRows);
+    names = queueNames(rowsIn(raft));
   }
   const database = options.wrapDatabase?.(dataDir.messages) ?? dataDir.messages;
   const messageOptions = { ...damage, name: 'messages', patience, witness: dataDir.witnesses.messages };
@@ -96,8 +97,8 @@ async function openIn(
     dataDir.incarnation,
   );
   const replicas = await LevelReplicaStore.open(database, messages);
-  const cluster = knownCluster(raft.loadedRows, dataDir.diskId, note);
-  const queues = () => parsedRows(raft.loadedRows, 'queues') as QueueDefinition[];
+  const cluster = knownCluster(rowsIn(raft), dataDir.diskId, note);
+  const queues = () => parsedRows(rowsIn(raft), 'queues') as QueueDefinition[];
   const stored = { nodeId: dataDir.diskId, hasOthers: cluster.others.length > 0, queues };
   const expected = streamsExpected(dataDir.hasStreamList, stored, (text) => options.log.error(text));
   const streamEvents: DiskStreamEvents = {
@@ -188,9 +189,14 @@ async function closeAll(dataDir: DataDir): Promise<void> {
   await dataDir.unlock();
 }
 
+/** Returns the rows as the metadata will load them. A crash may have left some of them staged. */
+function rowsIn({ loadedRows }: LevelRaftStore): LevelRaftStore['loadedRows'] {
+  return withRows(loadedRows, unfinishedRows(loadedRows));
+}
+
 /** Drops the metadata rows that refer to lost rows, and reports each one. */
 function dropLeftBehind(raft: LevelRaftStore, onLoss: (text: string, queueId: null) => void): void {
-  const rows = rowsLeftBehind(raft.loadedRows);
+  const rows = rowsLeftBehind(rowsIn(raft));
   if (rows.length === 0) return;
   raft.dropRows(rows);
   for (const { table, key, why } of rows) onLoss(`metadata: the row ${key} of ${table} is deleted too: ${why}`, null);

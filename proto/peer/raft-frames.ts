@@ -1,6 +1,6 @@
 /**
- * Converts raft messages to bytes and back. Each message is one frame, except for a snapshot that is too
- * large: it is sent in parts and put together again.
+ * Converts raft messages to bytes and back. Each message is one frame. A message with a snapshot is followed by
+ * the text of the snapshot, and both are sent as one sequence of parts. The first part contains the whole message.
  *
  *   message   kind u8, version u8, type u8, flags u8, term, log term, index, commit, reject hint (u64 each),
  *             to, from (texts), context (text), entries, snapshot
@@ -12,8 +12,9 @@
  *
  * Source: etcd raft 3.5, raftpb/raft.proto.
  */
+import type { ByteReader } from '../base/byte-reader.ts';
 import { FRAME_HEADER_BYTES, FrameKind } from './frame-kinds.ts';
-import { atMost, begin, decode, flag, frame, list, record, text, u8, u64, type ValueOf } from './layout.ts';
+import { atMost, begin, decode, flag, frame, list, record, text, u8, u32, u64, type ValueOf } from './layout.ts';
 
 const FLAG_REJECT = 1;
 const FLAG_SNAPSHOT = 2;
@@ -23,11 +24,11 @@ const TYPE_MAX = 18;
 const ENTRY_TYPE_MAX = 2;
 /** Maximum size of a snapshot, enough for about 50,000 queues with 500,000 bindings. Larger ones are not sent. */
 export const SNAPSHOT_BYTES_MAX = 256 * 1024 * 1024;
-/** Larger messages with a snapshot are sent in parts of this size. */
+/** Maximum size of a part. */
 export const SNAPSHOT_PART_BYTES = 192 * 1024;
 
 const ENTRIES = list(record({ type: u8('type of an entry', ENTRY_TYPE_MAX), index: u64, term: u64, data: text }));
-const SNAPSHOT = record({ index: u64, term: u64, voters: list(text), learners: list(text), text });
+const SNAPSHOT = record({ index: u64, term: u64, voters: list(text), learners: list(text), textBytes: u32 });
 export type RaftSnapshotShape = ValueOf<typeof SNAPSHOT>;
 
 export interface RaftMessageShape {
@@ -56,7 +57,7 @@ export interface SnapshotPart {
 }
 
 export function encodeRaftMessage(message: RaftMessageShape): Buffer {
-  const writer = begin(FrameKind.raftMessage, 256 + (message.snapshot?.text.length ?? 0));
+  const writer = begin(FrameKind.raftMessage, 256);
   writer.u8(message.type);
   const { snapshot, context } = message;
   const flags = (message.reject ? FLAG_REJECT : 0) | (snapshot === null ? 0 : FLAG_SNAPSHOT);
@@ -76,34 +77,61 @@ export function encodeRaftMessage(message: RaftMessageShape): Buffer {
 
 /** @throws RangeError that names the error */
 export function decodeRaftMessage(frame: Uint8Array): RaftMessageShape {
-  return decode('raft message', frame, (reader) => {
-    const type = atMost('type', reader.u8(), TYPE_MAX);
-    const flags = reader.u8();
-    if ((flags & ~FLAGS_KNOWN) !== 0) throw new RangeError(`flags 0x${flags.toString(16)} are not all known`);
-    const term = u64.read(reader);
-    const logTerm = u64.read(reader);
-    const index = u64.read(reader);
-    const commit = u64.read(reader);
-    const rejectHint = u64.read(reader);
-    const to = text.read(reader);
-    const from = text.read(reader);
-    const context = (flags & FLAG_CONTEXT) === 0 ? null : text.read(reader);
-    const entries = ENTRIES.read(reader);
-    const snapshot = (flags & FLAG_SNAPSHOT) === 0 ? null : SNAPSHOT.read(reader);
-    const reject = (flags & FLAG_REJECT) !== 0;
-    return { type, to, from, term, logTerm, index, commit, reject, rejectHint, context, entries, snapshot };
+  return decode('raft message', frame, readMessage);
+}
+
+/**
+ * Decodes the bytes of all parts of a transfer, without copying them.
+ * @throws RangeError that names the error
+ */
+export function decodeSnapshotMessage(parts: readonly Uint8Array[]): { message: RaftMessageShape; text: Uint8Array[] } {
+  return decode('raft message', parts[0]!, (reader) => {
+    const message = readMessage(reader);
+    const text = [reader.bytes.subarray(reader.take(reader.remaining), reader.end), ...parts.slice(1)];
+    const expected = message.snapshot?.textBytes ?? 0;
+    if (bytesOf(text) !== expected) throw new RangeError(`${bytesOf(text)} bytes of a snapshot, expected ${expected}`);
+    return { message, text };
   });
 }
 
-/** Encodes the part of an encoded `message` that begins at `offset`. */
-export function encodeSnapshotPart(transfer: number, message: Buffer, offset: number): Buffer {
-  const end = Math.min(message.length, offset + SNAPSHOT_PART_BYTES);
-  const writer = begin(FrameKind.raftSnapshotPart, FRAME_HEADER_BYTES + 24 + end - offset);
-  writer.u64(transfer);
-  writer.u64(message.length);
-  writer.u64(offset);
-  writer.raw(message, offset, end);
-  return writer.finish();
+export function bytesOf(pieces: readonly Uint8Array[]): number {
+  return pieces.reduce((bytes, { length }) => bytes + length, 0);
+}
+
+function readMessage(reader: ByteReader): RaftMessageShape {
+  const type = atMost('type', reader.u8(), TYPE_MAX);
+  const flags = reader.u8();
+  if ((flags & ~FLAGS_KNOWN) !== 0) throw new RangeError(`flags 0x${flags.toString(16)} are not all known`);
+  const term = u64.read(reader);
+  const logTerm = u64.read(reader);
+  const index = u64.read(reader);
+  const commit = u64.read(reader);
+  const rejectHint = u64.read(reader);
+  const to = text.read(reader);
+  const from = text.read(reader);
+  const context = (flags & FLAG_CONTEXT) === 0 ? null : text.read(reader);
+  const entries = ENTRIES.read(reader);
+  const snapshot = (flags & FLAG_SNAPSHOT) === 0 ? null : SNAPSHOT.read(reader);
+  const reject = (flags & FLAG_REJECT) !== 0;
+  return { type, to, from, term, logTerm, index, commit, reject, rejectHint, context, entries, snapshot };
+}
+
+/** Yields the frames that carry `pieces`: an encoded message, and the text of its snapshot. */
+export function* encodeSnapshotParts(transfer: number, pieces: readonly Uint8Array[]): Generator<Buffer, void> {
+  const totalBytes = bytesOf(pieces);
+  let offset = 0;
+  for (const piece of pieces) {
+    for (let start = 0; start < piece.length; start += SNAPSHOT_PART_BYTES) {
+      const end = Math.min(piece.length, start + SNAPSHOT_PART_BYTES);
+      const writer = begin(FrameKind.raftSnapshotPart, FRAME_HEADER_BYTES + 24 + end - start);
+      writer.u64(transfer);
+      writer.u64(totalBytes);
+      writer.u64(offset + start);
+      writer.raw(Buffer.from(piece.buffer, piece.byteOffset, piece.length), start, end);
+      yield writer.finish();
+    }
+    offset += piece.length;
+  }
 }
 
 /** @throws RangeError that names the error */

@@ -185,14 +185,6 @@ export class LevelRaftStore implements RaftStore, CommitSource {
     this.rows.set(name, row);
   }
 
-  replaceRows(rows: readonly RaftRow[], appliedIndex: number): void {
-    for (const name of [...this.rowNames]) {
-      const end = name.indexOf('\0');
-      this.setRow({ table: name.slice(0, end), key: name.slice(end + 1), value: null });
-    }
-    this.saveRows(rows, appliedIndex);
-  }
-
   compact(index: number, term: number): void {
     const { extent } = this;
     invariant(index <= extent.appliedIndex, 'only applied entries are compacted');

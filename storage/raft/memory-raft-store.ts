@@ -41,10 +41,6 @@ export class MemoryRaftStore implements RaftStore, Flushable {
     this.appliedIndex = appliedIndex;
   }
 
-  replaceRows(_rows: readonly RaftRow[], appliedIndex: number): void {
-    this.appliedIndex = appliedIndex;
-  }
-
   compact(index: number, _term: number): void {
     invariant(index <= this.appliedIndex, 'only applied entries are compacted');
   }

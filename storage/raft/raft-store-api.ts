@@ -83,9 +83,6 @@ export interface RaftStore {
    */
   saveRows(rows: readonly RaftRow[], appliedIndex: number): void;
 
-  /** Replaces all rows, after a snapshot from another node. The old rows are deleted in the same commit. */
-  replaceRows(rows: readonly RaftRow[], appliedIndex: number): void;
-
   /**
    * Deletes log entries up to `index`, and remembers the term of that entry. Only applied entries may be
    * compacted: an `index` above the saved `appliedIndex` is a bug. The deletes are spread over several

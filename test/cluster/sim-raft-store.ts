@@ -128,15 +128,6 @@ export class SimRaftStore implements RaftStore {
     });
   }
 
-  replaceRows(rows: readonly RaftRow[], appliedIndex: number): void {
-    this.handedApplied = appliedIndex;
-    this.add((disk) => {
-      disk.rows.clear();
-      for (const row of rows) disk.setRow(row);
-      disk.appliedIndex = appliedIndex;
-    });
-  }
-
   compact(index: number, term: number): void {
     if (index > this.handedApplied) throw new Error(`compacts ${index}, applied is ${this.handedApplied}`);
     this.add((disk) => {

@@ -253,30 +253,6 @@ test('if one of two nodes loses its disk, the other refuses changes, and the err
   assert.equal(outcome.error?.message, 'no majority: 1 of 2 disc nodes reachable (b@h is not)');
 });
 
-test('a node that is far behind gets a snapshot of the metadata, in parts', () => {
-  const { world, nodes } = cluster(3);
-  const behind = others(nodes, world.controller!)[0]!;
-  const node = others(nodes, behind)[0]!;
-  behind.kill();
-  const many = Array.from({ length: 30 }, (_, part) => ({
-    type: 'batch' as const,
-    commands: Array.from({ length: 100 }, (_, i) => declareQueue({ name: `${part}.${i}.${'x'.repeat(200)}` })),
-  }));
-  const { metadata } = world.partOf(node)!.member;
-  let answers = 0;
-  const count = (): void => {
-    answers++;
-  };
-  for (const command of many) metadata.submit(command, true, { resolve: count, reject: count });
-  for (let i = 0; i < 2200; i++)
-    metadata.submit(declareQueue({ name: 'same' }), true, { resolve: count, reject: count });
-  world.runUntil(() => answers === many.length + 2200, 20_000, 'answers');
-  world.start(behind, nodes);
-  world.runUntil(() => world.isAtRest(nodes), 10_000, 'catching up');
-  assert.equal(world.partOf(behind)!.member.metadata.view.size('queues'), 3001);
-  world.checkAtRest(nodes);
-});
-
 test('a controller that stops normally first hands over, so that changes continue immediately', () => {
   const { world, nodes } = cluster(3);
   const controller = world.controller!;

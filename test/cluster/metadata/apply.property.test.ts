@@ -11,17 +11,11 @@ import { apply, begin } from '../../../cluster/metadata/apply.ts';
 import { BatchApplication } from '../../../cluster/metadata/apply-batch.ts';
 import { decodeProposal, encodeProposal } from '../../../cluster/metadata/command-codec.ts';
 import type { Command } from '../../../cluster/metadata/commands.ts';
-import {
-  decodeSnapshot,
-  encodeSnapshot,
-  installRows,
-  rowsOf,
-  rowsToSave,
-  stateFromRows,
-} from '../../../cluster/metadata/snapshot.ts';
+import { rowsOf, rowsToSave, stateFromRows } from '../../../cluster/metadata/snapshot.ts';
 import { MetadataState } from '../../../cluster/metadata/state.ts';
 import { binding, exchange, node, policy, queue, user, vhost } from '../builders.ts';
 import { contentsOf, groupsTwice, unorderedContentsOf } from '../contents.ts';
+import { install, rowsIn, textOf } from './snapshot-support.ts';
 
 const oneOf = <T>(...values: readonly T[]): fc.Arbitrary<T> => fc.constantFrom(...values);
 /** Objects like those that JSON.parse returns. */
@@ -222,7 +216,7 @@ test('two nodes that apply the same commands agree, also if one of them restarts
       let other = new MetadataState();
       const at = restart % history.length;
       const replies = history.map((command, i) => {
-        if (i === at) other = stateFromRows(decodeSnapshot(encodeSnapshot(other)));
+        if (i === at) other = stateFromRows(rowsIn(textOf(other)));
         const text = encodeProposal({ nodeId: 'n', incarnation: 1, number: i, command });
         return apply(other, decodeProposal(text).command, i + 1).reply;
       });
@@ -298,11 +292,11 @@ test('a snapshot replaces any state completely, and its changes describe the dif
     fc.property(histories, histories, (mine, theirs) => {
       const state = replayed(mine);
       const source = replayed(theirs);
-      const changes = installRows(state, decodeSnapshot(encodeSnapshot(source)));
+      const changes = install(state, textOf(source));
       assert.deepEqual(unorderedContentsOf(state), unorderedContentsOf(source));
       const [indexed, recomputed] = groupsTwice(state);
       assert.deepEqual(indexed, recomputed);
-      assert.deepEqual(installRows(state, decodeSnapshot(encodeSnapshot(source))), []);
+      assert.deepEqual(install(state, textOf(source)), []);
       assert.ok(changes.length <= [...rowsOf(replayed(mine))].length + [...rowsOf(source)].length);
     }),
     { numRuns: 100 },
@@ -326,7 +320,7 @@ test('no JSON value stops the state machine', () => {
 test('rows of a later version are refused, and the error has the version', () => {
   const rows = new Map([['machine', new Map([['version', '2']])]]);
   assert.throws(() => stateFromRows(rows), /metadata rows have version 2, this release reads version 1/);
-  assert.throws(() => decodeSnapshot('9\n'), /metadata snapshot has version 9, this release reads 1/);
+  assert.throws(() => rowsIn('9\n'), /metadata snapshot has version 9, this release reads 1/);
   assert.throws(() => decodeProposal('2{}'), /metadata command has format '2', this release reads format 1/);
 });
 

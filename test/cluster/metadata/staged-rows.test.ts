@@ -30,6 +30,11 @@ test('a start moves staged rows to their tables if they are marked as complete, 
   assert.deepEqual(started([ADDED, STAGED[1]!, stagedMark(9)]), finished, 'the first slice had moved');
 });
 
+test('the last change of a row wins, although a start reads the slices in the order of their keys', () => {
+  const slices = [stagedSlice(2, [{ ...ADDED, value: null }, REMOVED]), stagedSlice(10, [ADDED])];
+  assert.deepEqual(started([...slices.sort((a, b) => (a.key < b.key ? -1 : 1)), stagedMark(9)]), finished);
+});
+
 test('rows that an earlier build staged one by one are read', () => {
   const single = [ADDED, REMOVED].map(({ table, key, value }, index) => {
     return { table: 'staged', key: `row ${index}`, value: JSON.stringify([table, key, value]) };

@@ -50,7 +50,7 @@ export class Member {
     for (const value of loaded.rows.get('told')?.values() ?? []) this.committed.push(value);
     const log = new RaftLog(loaded.hardState, loaded.membership, loaded.compacted, loaded.entries, () => ({
       index: this.appliedIndex,
-      text: this.snapshotText(),
+      text: [Buffer.from(JSON.stringify(this.committed))],
     }));
     this.group = new RaftGroup({
       nodeId,
@@ -58,14 +58,22 @@ export class Member {
       appliedIndex: loaded.appliedIndex,
       turn: new TurnQueue(this.loop.schedule),
       random: () => 0.5,
-      persistence: this.rows,
+      persistence: {
+        save: (...words) => this.rows.save(...words),
+        replace: (snapshot, hardState, done) => {
+          const values: string[] = JSON.parse(Buffer.concat(snapshot.text).toString());
+          this.appliedIndex = snapshot.index;
+          this.committed.splice(0, this.committed.length, ...values);
+          this.rows.replace(
+            snapshot,
+            values.map((value, i) => this.row(i, value)),
+            hardState,
+            done,
+          );
+        },
+      },
       events: {
         onCommitted: (entries) => this.apply(entries),
-        onSnapshot: (snapshot) => {
-          this.appliedIndex = snapshot.index;
-          this.committed.length = 0;
-          for (const line of snapshot.text.split('\n').slice(1)) this.committed.push(JSON.parse(line)[2]);
-        },
         onLeader: (leader) => this.leaders.push(leader),
         onMessage: (message) => this.sent.push(message),
         onLostWrites: () => this.faults.push(new Error('lost writes')),
@@ -102,11 +110,6 @@ export class Member {
 
   private row(index: number, value: string): { table: string; key: string; value: string } {
     return { table: 'told', key: String(index).padStart(8, '0'), value };
-  }
-
-  private snapshotText(): string {
-    const lines = this.committed.map((value, i) => JSON.stringify(['told', String(i), value]));
-    return ['1', ...lines].join('\n');
   }
 }
 

@@ -9,11 +9,12 @@ import { type Command, whatIsWrong } from '../../../cluster/metadata/commands.ts
 import type { TableName } from '../../../cluster/metadata/definitions.ts';
 import { TABLE_NAMES } from '../../../cluster/metadata/keys.ts';
 import { PolicyMatcher } from '../../../cluster/metadata/policy-match.ts';
-import { decodeSnapshot, encodeSnapshot, installRows, stateFromRows } from '../../../cluster/metadata/snapshot.ts';
+import { stateFromRows } from '../../../cluster/metadata/snapshot.ts';
 import { MetadataState } from '../../../cluster/metadata/state.ts';
 import { effectiveSettings } from '../../../node/broker/queue/settings/arguments.ts';
 import { World } from '../../broker/support/world.ts';
 import * as build from '../../cluster/builders.ts';
+import { install, rowsIn, textOf } from '../../cluster/metadata/snapshot-support.ts';
 import { mutatedJson } from '../core/json.ts';
 import { changed, type Material } from '../core/mutate.ts';
 import type { Random } from '../core/random.ts';
@@ -108,10 +109,10 @@ function check(input: Buffer): number {
     if (wrong !== null) assert.deepEqual([reply, changes], [{ type: 'refused', reason: wrong }, []]);
     if (reply.type === 'ok' || reply.type === 'created') applied++;
   }
-  const snapshot = encodeSnapshot(state);
-  const rows = decodeSnapshot(snapshot);
+  const snapshot = textOf(state);
+  const rows = rowsIn(snapshot);
   const again = stateFromRows(rows);
-  assert.equal(sorted(encodeSnapshot(again)), sorted(snapshot), 'a restored snapshot differs from the state');
+  assert.equal(sorted(textOf(again)), sorted(snapshot), 'a restored snapshot differs from the state');
   assert.equal(again.lastQueueId, state.lastQueueId, 'a restored snapshot has a different last queue id');
   checkPolicies(state);
   if (applied > 0) checkBroker(input);
@@ -181,9 +182,9 @@ export const commands: Target = {
 };
 
 const SNAPSHOTS = [
-  encodeSnapshot(stateOf([FOUND])),
-  encodeSnapshot(stateOf([FOUND, ...COMMANDS.slice(0, 15)])),
-  encodeSnapshot(new MetadataState()),
+  textOf(stateOf([FOUND])),
+  textOf(stateOf([FOUND, ...COMMANDS.slice(0, 15)])),
+  textOf(new MetadataState()),
 ];
 const SNAPSHOT_MATERIAL: Material = {
   corpus: SNAPSHOTS.map((text) => Buffer.from(text)),
@@ -192,13 +193,13 @@ const SNAPSHOT_MATERIAL: Material = {
 };
 
 function checkSnapshot(input: Buffer): number {
-  const state = refusedOr(() => stateFromRows(decodeSnapshot(input.toString())), isPlainError);
+  const state = refusedOr(() => stateFromRows(rowsIn(input.toString())), isPlainError);
   if (state === null) return REFUSED;
   assert.ok(Number.isSafeInteger(state.lastQueueId), 'the last queue id must be a safe integer');
-  const text = encodeSnapshot(state);
+  const text = textOf(state);
   const other = stateOf([FOUND]);
-  installRows(other, decodeSnapshot(text));
-  assert.equal(sorted(encodeSnapshot(other)), sorted(text), 'a round trip changed the snapshot');
+  install(other, text);
+  assert.equal(sorted(textOf(other)), sorted(text), 'a round trip changed the snapshot');
   return text.length;
 }
 

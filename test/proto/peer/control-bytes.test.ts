@@ -147,9 +147,9 @@ recorded(
     reject: true,
     context: 'c',
     entries: [{ type: 2, index: 6, term: 7, data: 'd' }],
-    snapshot: { index: 8, term: 9, voters: ['e'], learners: [], text: 'f' },
+    snapshot: { index: 8, term: 9, voters: ['e'], learners: [], textBytes: 1 },
   },
-  '1001 07 07 #1 #2 #3 #4 #5 %1 61 %1 62 %1 63 %1 02 #6 #7 %1 64 #8 #9 %1 %1 65 %0 %1 66',
+  '1001 07 07 #1 #2 #3 #4 #5 %1 61 %1 62 %1 63 %1 02 #6 #7 %1 64 #8 #9 %1 %1 65 %0 %1',
 );
 recorded('snapshot taken', SnapshotTakenFrame, { transfer: 2, wasTaken: true }, '1201 #2 01');
 

@@ -20,7 +20,7 @@ const snapshot = fc.record({
   term: whole,
   voters: fc.array(text, { maxLength: 4 }),
   learners: fc.array(text, { maxLength: 4 }),
-  text,
+  textBytes: fc.nat(),
 });
 const raftMessage: fc.Arbitrary<raft.RaftMessageShape> = fc.record({
   type: fc.integer({ min: 0, max: 18 }),
@@ -194,25 +194,34 @@ for (const { name, values, encode, decode } of CODECS) {
 
 test('the parts of a snapshot add up to the snapshot, and parts with an excessive length are refused', () => {
   const whole = Buffer.from(Array.from({ length: 500_000 }, (_, i) => i & 255));
-  const parts: Uint8Array[] = [];
-  for (let at = 0; at < whole.length; at += raft.SNAPSHOT_PART_BYTES) {
-    const part = raft.decodeSnapshotPart(raft.encodeSnapshotPart(5, whole, at));
-    assert.deepEqual([part.transfer, part.totalBytes, part.offset], [5, whole.length, at]);
-    parts.push(part.bytes);
-  }
-  assert.deepEqual(Buffer.concat(parts), whole);
-  const huge = raft.encodeSnapshotPart(5, whole, 0);
+  const frames = (): Buffer[] => [...raft.encodeSnapshotParts(5, [whole.subarray(0, 70), whole.subarray(70)])];
+  const parts = frames().map(raft.decodeSnapshotPart);
+  assert.deepEqual(
+    parts.map(({ transfer, totalBytes, offset }) => [transfer, totalBytes, offset]),
+    [0, 70, 70 + raft.SNAPSHOT_PART_BYTES, 70 + 2 * raft.SNAPSHOT_PART_BYTES].map((at) => [5, whole.length, at]),
+  );
+  assert.deepEqual(Buffer.concat(parts.map(({ bytes }) => bytes)), whole);
+  const huge = frames()[0]!;
   huge.writeUInt32BE(0x1000, 10);
   assert.throws(() => raft.decodeSnapshotPart(huge), {
     name: 'RangeError',
     message: /^part of a snapshot: size \d+, at most 268435456$/,
   });
-  const beyond = raft.encodeSnapshotPart(5, whole, 0);
+  const beyond = frames()[0]!;
   beyond.writeUInt32BE(499_999, 22);
   assert.throws(
     () => raft.decodeSnapshotPart(beyond),
     /^RangeError: part of a snapshot: bytes 499999 to \d+ of 500000$/,
   );
+});
+
+test('the text of a snapshot may begin in the part of its message, and must have the announced length', () => {
+  const [sample] = fc.sample(raftMessage, { numRuns: 1, seed: 1 });
+  const sent = { ...sample!, snapshot: { index: 1, term: 1, voters: ['a'], learners: [], textBytes: 3 } };
+  const head = raft.encodeRaftMessage(sent);
+  const { message, text } = raft.decodeSnapshotMessage([Buffer.concat([head, Buffer.from('ab')]), Buffer.from('c')]);
+  assert.deepEqual([message.snapshot, Buffer.concat(text).toString()], [sent.snapshot, 'abc']);
+  assert.throws(() => raft.decodeSnapshotMessage([head, Buffer.from('ab')]), /2 bytes of a snapshot, expected 3$/);
 });
 
 test('errors name a later version, an impossible list length, and trailing bytes', () => {

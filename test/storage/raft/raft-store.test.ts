@@ -102,12 +102,11 @@ test('a compacted log begins after the compacted index, also if several commits 
   assert.deepEqual(early.entries, entries(2501, 3000, 1));
 });
 
-test('a snapshot from another node replaces all rows and moves the log forward', async () => {
+test('a snapshot from another node moves the log forward', async () => {
   const kv = new SimDatabase(schedule);
   const store = await openStore(kv);
-  store.saveRows([{ table: 'users', key: 'old', value: '1' }], 3);
   await saved(store, { entries: entries(1, 3, 1) });
-  store.replaceRows([{ table: 'users', key: 'new', value: '2' }], 100);
+  store.saveRows([{ table: 'users', key: 'new', value: '2' }], 100);
   store.compact(100, 7);
   await saved(store, { entries: entries(101, 102, 7) });
   const loaded = (await openStore(kv.crash())).load();
@@ -130,7 +129,7 @@ test('a snapshot far ahead of the log deletes the stored entries, and no indexes
     write(batch, ...rest);
   };
   const index = 2 ** 32;
-  store.replaceRows([], index);
+  store.saveRows([], index);
   store.compact(index, 7);
   for (let i = 1; i <= 5; i++) await saved(store, { entries: entries(index + i, index + i, 7) });
   assert.deepEqual([deleted.length, Math.max(...deleted)], [3000, 3000]);
