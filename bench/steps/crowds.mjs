@@ -107,7 +107,7 @@ function queues(stage, count) {
   };
 }
 
-async function management(stage, path, body) {
+export async function management(stage, path, body) {
   const headers = { authorization: `Basic ${btoa('guest:guest')}`, 'content-type': 'application/json' };
   const request = body === undefined ? { headers } : { headers, method: 'POST', body: JSON.stringify(body) };
   const response = await fetch(`http://127.0.0.1:${stage.portOf('management')}/api/${path}`, request);

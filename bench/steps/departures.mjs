@@ -11,7 +11,7 @@ export const departureScenes = [
   { title: 'consumers', size: 5000, operations: consumers },
 ];
 
-async function openAll(count, open) {
+export async function openAll(count, open) {
   const all = [];
   while (all.length < count) {
     const length = Math.min(CONNECTS_AT_ONCE, count - all.length);
@@ -28,7 +28,7 @@ function endAtOnce(stage, clients, end) {
 }
 
 /** Resolves with the socket of a persistent session that has a will and a subscription. */
-function openDevice(port, index) {
+export function openDevice(port, index) {
   const will = { topic: `gone/${index}`, payload: 'gone', qos: 1 };
   const subscriptions = [{ topic: `commands/${index}`, qos: 1 }];
   const socket = connect(port, '127.0.0.1');
