@@ -2,10 +2,11 @@
  * Limits the concurrent requests to a login server, and chooses the next one when more are waiting than it can answer.
  *
  * - Questions about permissions come first, because their clients have already cost a login.
- * - Of the logins, the newest comes first. In the order of arrival, each would get its turn just before its handshake
- *   times out, and none would succeed.
+ * - Logins wait in a `WaitingLine`, as they do for the time of the node.
  * - The login of a client that has left is not sent.
  */
+import type { Clock } from '../../proto/base/clock.ts';
+import { WaitingLine } from '../base/waiting-line.ts';
 import type { LoginTarget } from './access.ts';
 
 /** Maximum number of waiting requests. Further ones fail immediately. */
@@ -23,13 +24,18 @@ interface Waiter {
 }
 
 export class RequestSlots {
+  private readonly clock: Pick<Clock, 'monotonicMs'>;
   private readonly waitMsMax: number;
-  private readonly questions: Waiter[] = [];
-  private readonly logins: Waiter[] = [];
+  private readonly questions = new WaitingLine<Waiter>(Number.POSITIVE_INFINITY);
+  private readonly logins = new WaitingLine<Waiter>();
   private freeCount: number;
   private questionsInARow = 0;
 
-  constructor({ count, waitMsMax }: { readonly count: number; readonly waitMsMax: number }) {
+  constructor(
+    clock: RequestSlots['clock'],
+    { count, waitMsMax }: { readonly count: number; readonly waitMsMax: number },
+  ) {
+    this.clock = clock;
     this.freeCount = count;
     this.waitMsMax = waitMsMax;
   }
@@ -56,24 +62,25 @@ export class RequestSlots {
       };
       const waiter = { login, end };
       const timer = setTimeout(() => {
-        waiters.splice(waiters.indexOf(waiter), 1);
+        waiters.delete(waiter);
         end(new NotSent(`no free connection within ${this.waitMsMax} ms`));
       }, this.waitMsMax).unref();
-      waiters.push(waiter);
+      waiters.add(waiter, this.clock.monotonicMs());
     });
   }
 
   release(): void {
     let waiter = this.next();
     for (; waiter?.login?.hasLeft?.() === true; waiter = this.next()) waiter.end(new NotSent('the client has left'));
-    if (waiter === undefined) this.freeCount++;
+    if (waiter === null) this.freeCount++;
     else waiter.end(null);
   }
 
-  private next(): Waiter | undefined {
+  private next(): Waiter | null {
+    const nowMs = this.clock.monotonicMs();
     const isLoginDue = this.questions.length === 0 || this.questionsInARow >= QUESTIONS_IN_A_ROW_MAX;
-    const login = isLoginDue ? this.logins.pop() : undefined;
-    this.questionsInARow = login === undefined ? this.questionsInARow + 1 : 0;
-    return login ?? this.questions.shift();
+    const login = isLoginDue ? this.logins.takeNext(nowMs) : null;
+    this.questionsInARow = login === null ? this.questionsInARow + 1 : 0;
+    return login ?? this.questions.takeNext(nowMs);
   }
 }

@@ -67,10 +67,17 @@ export class FrontEnds {
     return this.watch.status(this.context.room);
   }
 
+  /** Tells all clients that their connections end, over as many turns as that needs. */
+  async beginToClose(text: string): Promise<void> {
+    const { broker, inputTurn } = this.context;
+    for (const connection of [...broker.connections.all()]) inputTurn.change(() => connection.close(text));
+    await new Promise<void>((resolve) => inputTurn.change(resolve));
+  }
+
   /** Closes all connections gracefully. Resolves when they have closed, or after a time-out. */
   async closeConnections(text = SHUTDOWN_TEXT): Promise<void> {
     const { connections, clock } = this.context.broker;
-    for (const connection of [...connections.all()]) connection.close(text);
+    await this.beginToClose(text);
     const until = clock.monotonicMs() + CLOSE_MS_MAX;
     while (connections.count + this.context.endings.count > 0 && clock.monotonicMs() < until) {
       await pause(5);

@@ -53,6 +53,7 @@ export class Listener {
     const accept = await withSteps(options, context, serve);
     const { isNoDelay: noDelay = true, hasKeepAlive: keepAlive = false } = options;
     const server = createServer({ noDelay, keepAlive, pauseOnConnect: true }, (socket: Socket) => {
+      context.inputTurn?.onAccept();
       // A socket has no address if the client has already disconnected.
       const descriptor = descriptorOf(socket);
       if (socket.remoteAddress === undefined || !context.room.enter(descriptor)) {

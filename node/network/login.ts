@@ -54,7 +54,8 @@ export function certificateCredentials({ settings }: FrontEndContext, transport:
 
 /**
  * Checks the credentials and reports the result.
- * @throws LoginRefused; Refusal `unavailable` if a server does not answer, so that the client tries again
+ * @throws LoginRefused; Refusal `unavailable` if a server does not answer, so that the client tries again, or if
+ *   the client has left
  */
 export async function logIn(
   node: FrontEndContext,
@@ -63,6 +64,8 @@ export async function logIn(
   target?: LoginTarget,
   otherwise?: SecondOpinion,
 ): Promise<AcceptedLogin> {
+  await undefined; // an end that has arrived together with the credentials is reported first
+  if (target?.hasLeft?.() === true) throw new Refusal('unavailable', 'the client has closed the connection');
   const result: AuthResult = await check(node, credentials, transport.accessHost, target, otherwise);
   reportLogin(node, transport, credentials, result);
   if (result.type === 'accepted') return result;

@@ -53,12 +53,18 @@ export abstract class ProtocolConnection implements InputOwner, OutboxOwner, Pen
   /** Begins to read. @param loginMs the time limit until `beginRunning` */
   start(loginMs: number): void {
     this.node.handshakes.begin(this);
+    this.input.gate.isLoggingIn = true;
     this.setTimer(loginMs, () => this.onLoginTimeout());
     this.socket.listen(this.input);
   }
 
   get isEnded(): boolean {
     return this.state === 'ended';
+  }
+
+  /** True if nothing remains to be done for the client. One that has closed its socket may have sent messages before. */
+  get hasLeft(): boolean {
+    return this.isEnded || (this.input.endCause !== null && this.input.parser.bufferedBytes === 0);
   }
 
   /** Sends a packet or frame that is not a message. */
@@ -123,6 +129,7 @@ export abstract class ProtocolConnection implements InputOwner, OutboxOwner, Pen
   /** Completes the login. @param silentMsMax the longest time without input; 0 for no limit */
   protected beginRunning(silentMsMax: number): void {
     this.state = 'running';
+    this.input.gate.isLoggingIn = false;
     this.socket.onLoggedIn?.();
     this.node.handshakes.end(this);
     this.timer?.cancel();

@@ -9,7 +9,7 @@ import { HANDSHAKES_MAX, Handshakes } from '../network/accept/handshakes.ts';
 import type { RoomWatch } from '../network/accept/room-watch.ts';
 import { Endings } from '../network/consuming/endings.ts';
 import type { FrontEndContext } from '../network/front-end-context.ts';
-import { InputTurn } from '../network/input/input-turn.ts';
+import { afterTicks, InputTurn } from '../network/input/input-turn.ts';
 import type { UnfinishedContents } from '../network/input/unfinished-contents.ts';
 import { BufferPool } from '../network/output/buffer-pool.ts';
 
@@ -67,7 +67,7 @@ export function contextOf(parts: ContextParts, watch: RoomWatch): FrontEndContex
     room,
     handshakes,
     endings: new Endings(broker.turn),
-    inputTurn: new InputTurn(broker.turn, broker.clock),
+    inputTurn: new InputTurn(broker.turn, broker.clock, afterTicks),
     unfinished,
     relay: { current: null },
   };

@@ -4,10 +4,12 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { LoginTarget } from '../../node/access/access.ts';
 import { RequestSlots, WAITING_MAX } from '../../node/access/request-slots.ts';
+import { LONG_WAIT_MS } from '../../node/base/waiting-line.ts';
 
 /** Returns the indexes of the requests that get the only slot, in their order. */
-async function orderOf(requests: readonly (LoginTarget | null)[]): Promise<number[]> {
-  const slots = new RequestSlots({ count: 1, waitMsMax: 600_000 });
+async function orderOf(requests: readonly (LoginTarget | null)[], waitMs = 0): Promise<number[]> {
+  let nowMs = 0;
+  const slots = new RequestSlots({ monotonicMs: () => nowMs }, { count: 1, waitMsMax: 600_000 });
   await slots.take(null);
   const order: number[] = [];
   const served = requests.map(async (login, index) => {
@@ -15,13 +17,16 @@ async function orderOf(requests: readonly (LoginTarget | null)[]): Promise<numbe
     order.push(index);
     slots.release();
   });
+  nowMs = waitMs;
   slots.release();
   await Promise.allSettled(served);
   return order;
 }
 
-test('questions come first, then the newest login, and never the login of a client that has left', async () => {
-  assert.deepEqual(await orderOf([{}, null, { hasLeft: () => true }, {}, null]), [1, 4, 3, 0]);
+test('questions come first, after a long wait the newest login, and never that of a client that has left', async () => {
+  const requests = [{}, null, { hasLeft: () => true }, {}, null];
+  assert.deepEqual(await orderOf(requests), [1, 4, 0, 3]);
+  assert.deepEqual(await orderOf(requests, LONG_WAIT_MS), [1, 4, 3, 0]);
 });
 
 test('questions cannot keep a login out', async () => {
@@ -30,7 +35,7 @@ test('questions cannot keep a login out', async () => {
 
 test('the number and the time of waiting requests are limited', async (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] });
-  const slots = new RequestSlots({ count: 1, waitMsMax: 5000 });
+  const slots = new RequestSlots({ monotonicMs: () => 0 }, { count: 1, waitMsMax: 5000 });
   await slots.take(null);
   const waiting = Promise.allSettled(Array.from({ length: WAITING_MAX }, () => slots.take({})));
   await assert.rejects(slots.take(null), /already waiting/);
@@ -42,8 +47,8 @@ test('the number and the time of waiting requests are limited', async (t) => {
 
 test('1,000 clients with a time limit of 10 s all connect, although the server gives 50 answers in a second', async (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] });
-  const slots = new RequestSlots({ count: 50, waitMsMax: 15_000 });
   let seconds = 0;
+  const slots = new RequestSlots({ monotonicMs: () => 1000 * seconds }, { count: 50, waitMsMax: 15_000 });
   const connected = new Set<number>();
   const ask = async (login: LoginTarget | null): Promise<void> => {
     await slots.take(login);

@@ -1,6 +1,6 @@
 /** The limit on pending handshakes: slow clients are evicted to make room for new ones. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { mock, test } from 'node:test';
 import { Handshakes } from '../../node/network/accept/handshakes.ts';
 
 class Dawdler {
@@ -35,4 +35,20 @@ test('finished handshakes do not count, and a later overload is reported again',
   for (const dawdler of [new Dawdler(), new Dawdler(), new Dawdler()]) handshakes.begin(dawdler);
   assert.deepEqual(crowds, [2, 2]);
   assert.deepEqual([first.isGone, second.isGone, third.isGone], [true, false, false]);
+});
+
+test('waiting sockets have their own limit, at which the oldest is closed and counted', () => {
+  const crowds: number[] = [];
+  const handshakes = new Handshakes(1, (max) => void crowds.push(max), 3);
+  const [begun, ...waiting] = Array.from({ length: 6 }, () => ({ giveUp: mock.fn() }));
+  handshakes.begin(begun!);
+  for (const socket of waiting) handshakes.queue(socket);
+  const closed = () => [begun!, ...waiting].map(({ giveUp }) => giveUp.mock.callCount());
+  assert.deepEqual(closed(), [0, 1, 1, 0, 0, 0]);
+  assert.deepEqual([handshakes.queuedCount, handshakes.overflowCount, crowds], [3, 2, [3]]);
+  // A node without room for a new connection takes it from the larger group.
+  for (let count = 0; count < 3; count++) handshakes.giveUpOldest();
+  assert.deepEqual(closed(), [1, 1, 1, 1, 1, 0]);
+  handshakes.giveUpAll();
+  assert.deepEqual(closed(), [1, 1, 1, 1, 1, 1]);
 });

@@ -10,7 +10,8 @@ import { buffer } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { HttpInput, SLICE_BYTES } from '../../node/network/input/http-input.ts';
-import { INPUT_MS_OF_ALL_PER_TURN } from '../../node/network/input/input-turn.ts';
+import { INPUT_MS_OF_ALL_PER_TURN, InputTurn, TURN_MS } from '../../node/network/input/input-turn.ts';
+import { TurnQueue } from '../../proto/base/turn-queue.ts';
 
 const BODY = Buffer.from(Array.from({ length: 50 * SLICE_BYTES }, (_, i) => i % 251));
 
@@ -23,15 +24,23 @@ function put(path: string, body: Buffer): Buffer {
 
 function startServer(onRequest: RequestListener, sliceMs = 1) {
   const server = createServer(onRequest);
-  let readings = 0; // two per slice
-  const input = new HttpInput(server, { monotonicMs: () => sliceMs * readings++ });
+  let sliceCount = 0;
+  server.on('connection', (socket) => {
+    const parse = socket.listeners('data').at(-1) as (slice: Buffer) => void;
+    socket.off('data', parse).on('data', (slice: Buffer) => {
+      sliceCount++;
+      parse(slice);
+    });
+  });
+  const clock = { monotonicMs: () => sliceMs * sliceCount };
+  const input = new HttpInput(server, clock, new InputTurn(new TurnQueue(setImmediate), clock));
   const send = (bytes: Buffer): Duplex => {
     const socket = new Duplex({ read() {}, write: (_chunk, _encoding, done) => done() });
     input.serve(socket);
     socket.push(bytes);
     return socket;
   };
-  return { server, send, sliceCount: () => readings / 2 };
+  return { server, send, sliceCount: () => sliceCount };
 }
 
 test('large requests share the time of each turn, and a small request does not wait for them', async () => {
@@ -49,6 +58,15 @@ test('large requests share the time of each turn, and a small request does not w
     assert.ok(sliceCount() - before <= INPUT_MS_OF_ALL_PER_TURN + paths.length, `${sliceCount() - before} slices`);
   }
   for (const path of paths) assert.ok(bodies.get(path)?.equals(BODY), path);
+});
+
+test('small requests of many connections share the time of each turn', async () => {
+  const { send, sliceCount } = startServer(() => {});
+  for (let count = 0; count < 5 * TURN_MS; count++) send(put('/', Buffer.from('x')));
+  await new Promise(process.nextTick);
+  assert.equal(sliceCount(), TURN_MS);
+  for (let turn = 0; turn < 4; turn++) await nextTurn();
+  assert.equal(sliceCount(), 5 * TURN_MS);
 });
 
 test('cheap input is parsed in larger slices', async () => {

@@ -1,11 +1,19 @@
 /**
- * All connections share one time budget for input per turn, and light senders do not wait for heavy ones. The tests use
- * connections with endless input and a fake clock.
+ * All connections share one time budget per turn for input, logins and closes. The tests use a fake clock.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CHANNEL_EVERY_MS, CHANNELS_AT_ONCE } from '../../node/amqp091/channel/channel-pace.ts';
-import { INPUT_MS_OF_ALL_PER_TURN, InputTurn } from '../../node/network/input/input-turn.ts';
+import { LONG_WAIT_MS } from '../../node/base/waiting-line.ts';
+import {
+  ACCEPTING_MS_MAX,
+  ACCEPTS_MAX,
+  CHANGES_PER_TURN_MAX,
+  INPUT_MS_OF_ALL_PER_TURN,
+  InputTurn,
+  SHARE_MS_MAX,
+  TURN_MS,
+} from '../../node/network/input/input-turn.ts';
 import { INPUT_MS_PER_TURN, ReadingGate } from '../../node/network/input/reading-gate.ts';
 import { methodFrame } from '../../proto/amqp091/frame-writer.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
@@ -113,6 +121,124 @@ test('a single connection gets its whole share in every turn', () => {
     turns.endOne();
     assert.ok(alone.frames - before >= INPUT_MS_PER_TURN, `${alone.frames - before} frames`);
   }
+});
+
+/** Work that takes a fixed time, and the order in which it was done. */
+class Node {
+  readonly turns = new FakeTurns();
+  readonly clock = new Clock();
+  readonly inputTurn = new InputTurn(this.turns.turn, this.clock);
+  readonly done: string[] = [];
+
+  work(name: string, ms: number) {
+    return {
+      goOn: (): void => {
+        this.clock.nowMs += ms;
+        this.done.push(name);
+      },
+    };
+  }
+
+  read(count: number, ms: number): void {
+    for (let i = 0; i < count; i++) {
+      const input = this.work('input', ms);
+      if (this.inputTurn.mayRead(input, this.clock.nowMs)) input.goOn();
+    }
+  }
+
+  /** Ends a turn. Returns the work that was done since the previous call. */
+  endTurn(): string[] {
+    this.turns.endOne();
+    return this.done.splice(0);
+  }
+}
+
+const times = (count: number, name: string): string[] => Array<string>(count).fill(name);
+
+test('the input of many light connections is spread over turns, and logins still get their share', () => {
+  const node = new Node();
+  node.read(1000, 1);
+  assert.deepEqual(node.done.splice(0), times(TURN_MS, 'input'));
+  for (let i = 0; i < 1000; i++) node.inputTurn.addArrival(node.work('login', 1));
+  for (let turn = 0; turn < 10; turn++) {
+    assert.deepEqual(node.endTurn(), [...times(TURN_MS, 'input'), ...times(SHARE_MS_MAX, 'login')]);
+  }
+});
+
+test('established clients do not wait for a crowd of costly logins', () => {
+  const node = new Node();
+  for (let i = 0; i < 1000; i++) node.inputTurn.addArrival(node.work('login', 5));
+  for (let turn = 0; turn < 10; turn++) {
+    node.read(3, 0.1);
+    assert.deepEqual(node.endTurn(), [...times(3, 'input'), 'login']);
+  }
+});
+
+test('begun logins and closes come before new logins, but cannot keep them out', () => {
+  const node = new Node();
+  for (let i = 0; i < 3 * CHANGES_PER_TURN_MAX - 10; i++) node.inputTurn.change(node.work('change', 0).goOn);
+  assert.equal(node.done.splice(0).length, CHANGES_PER_TURN_MAX);
+  for (let i = 0; i < 5; i++) assert.equal(node.inputTurn.mayBegin(node.work('new', 0)), false);
+  assert.deepEqual(node.endTurn(), ['new', ...times(CHANGES_PER_TURN_MAX - 1, 'change')]);
+  assert.deepEqual(node.endTurn(), ['new', ...times(CHANGES_PER_TURN_MAX - 9, 'change'), ...times(3, 'new')]);
+});
+
+for (const [waitMs, order] of [
+  [LONG_WAIT_MS - 1, ['a', 'c', 'd']],
+  [LONG_WAIT_MS, ['d', 'c', 'a']],
+] as const) {
+  test(`after a wait of ${waitMs} ms, new logins begin in the order ${order}`, () => {
+    const node = new Node();
+    const arrivals = ['a', 'b', 'c', 'd'].map((name) => node.work(name, 0));
+    for (const arrival of arrivals) node.inputTurn.addArrival(arrival);
+    node.inputTurn.removeArrival(arrivals[1]!);
+    node.clock.nowMs += waitMs;
+    assert.deepEqual(node.endTurn(), order);
+  });
+}
+
+for (const [title, sockets, turnMs, heldTurns] of [
+  ['until no socket is left', 10, 0.1, 10],
+  ['for a limited number of sockets', 1000, 0.1, ACCEPTS_MAX - 1],
+  ['for a limited time', 1000, 10, ACCEPTING_MS_MAX / 10 - 1],
+] as const) {
+  test(`while sockets arrive in long turns, input waits ${title}`, () => {
+    const node = new Node();
+    for (let turn = 0; turn < 2; turn++) {
+      node.inputTurn.onAccept();
+      node.read(5, 1);
+      assert.equal(node.endTurn().length, 5);
+    }
+    node.read(1, 1);
+    let turn = 0;
+    for (; turn < 1000; turn++) {
+      if (turn < sockets) node.inputTurn.onAccept();
+      node.clock.nowMs += turnMs;
+      if (node.endTurn().length > 0) break;
+    }
+    assert.equal(turn, heldTurns);
+  });
+}
+
+test('no input waits for sockets that arrive in short turns', () => {
+  const node = new Node();
+  for (let turn = 0; turn < 10; turn++) {
+    node.inputTurn.onAccept();
+    node.read(1, 1);
+    assert.deepEqual(node.done, ['input']);
+    node.endTurn();
+  }
+});
+
+test('input that waits for its turn is handled before the end of its connection', async (t) => {
+  const client = await new TestClient().open();
+  const { inputTurn, broker } = client.context;
+  inputTurn.mayRead({ goOn() {} }, broker.clock.monotonicMs() - TURN_MS);
+  const openChannel = t.mock.method(client.session, 'openChannel');
+  client.send(7, { name: 'channel.open' });
+  assert.equal(openChannel.mock.callCount(), 0);
+  client.socket.destroy();
+  assert.equal(openChannel.mock.callCount(), 1);
 });
 
 test('a limited number of channels is opened per turn', async () => {

@@ -9,7 +9,9 @@ import { type TestContext, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { descriptorLimits, descriptorOf } from '../../cluster/transport/peer/descriptors.ts';
 import { HttpInput } from '../../node/network/input/http-input.ts';
+import { InputTurn } from '../../node/network/input/input-turn.ts';
 import { flowWhenRead, withOwnReads } from '../../node/network/input/reading.ts';
+import { TurnQueue } from '../../proto/base/turn-queue.ts';
 
 const SENT = 'hello';
 
@@ -66,6 +68,7 @@ test('a paused socket keeps its bytes for the first listener, also if its flow c
 test("an HTTP server that does not listen for 'data' reads its socket itself", async () => {
   const server = createHttpServer().removeAllListeners('connection');
   const read = new Promise((resolve) => server.on('connection', (socket) => resolve(text(socket))));
-  new HttpInput(server, { monotonicMs: () => 0 }).serve(plainSocket());
+  const clock = { monotonicMs: () => 0 };
+  new HttpInput(server, clock, new InputTurn(new TurnQueue(setImmediate), clock)).serve(plainSocket());
   assert.equal(await read, SENT);
 });

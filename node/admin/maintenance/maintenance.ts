@@ -11,7 +11,6 @@ import type { ScrubStatus } from '../../alarms/scrubber.ts';
 import { totalMemoryBytes } from '../../alarms/total-memory.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { ListenFault } from '../../base/listen-fault.ts';
-import { Slices } from '../../base/slices.ts';
 import { diskFraction, memoryFraction, type Watermark } from '../../config/settings/limits.ts';
 import { byteSize, type ValueType } from '../../config/values.ts';
 import type { TrustStore } from '../../network/tls/trust-store.ts';
@@ -90,11 +89,7 @@ export class Maintenance {
     await propose(metadata, { type: 'drain-node', nodeId, incarnation, isLeaving: false });
     await this.listen(false);
     this.parts.frontEnds.context.handshakes.giveUpAll();
-    await broker.windDown.run(async () => {
-      for await (const batch of new Slices().batches([...broker.connections.all()])) {
-        for (const connection of batch) connection.close('Node was put into maintenance mode');
-      }
-    });
+    await broker.windDown.run(() => this.parts.frontEnds.beginToClose('Node was put into maintenance mode'));
     await peers?.shedLeaders();
   }
 

@@ -84,6 +84,7 @@ export class Connection implements ChannelHost, SocketListener, ClientConnection
     this.parser = new FrameParser(new ConnectionFrames(this), settings.initialFrameMax);
     this.outbox = new Outbox(socket, buffers, broker.turn, this);
     this.gate = new ReadingGate(this, broker.turn, broker.clock, context.inputTurn);
+    this.gate.isLoggingIn = true;
     this.alarmBlocker = new AlarmBlocker(this, broker.alarms);
     this.handshake = new Handshake(this);
     this.channelSet = new Channels(this, context.channelPace);
@@ -216,10 +217,12 @@ export class Connection implements ChannelHost, SocketListener, ClientConnection
   }
 
   onEnd(): void {
+    this.gate.hurry();
     this.socket.destroy();
   }
 
   onClosed(cause: string): void {
+    this.gate.hurry();
     this.lifecycle.onSocketClosed(cause);
   }
 
@@ -248,6 +251,7 @@ export class Connection implements ChannelHost, SocketListener, ClientConnection
       throw error;
     }
     this.lifecycle.onOpen();
+    this.gate.isLoggingIn = false;
     broker.connections.add(this);
     this.alarmBlocker.start();
     log.info(`${this.name}: user '${login.user}' connected to vhost '${vhost}'`);

@@ -1,7 +1,7 @@
 /**
  * The steps between accepting a connection and its protocol. They are the same for AMQP and HTTP:
  *
- *   accept -> [PROXY protocol header] -> [TLS handshake] -> protocol
+ *   accept -> [PROXY protocol header] -> [wait for time] -> [TLS handshake] -> protocol
  *
  * The code of a step is loaded only if a listener uses it.
  */
@@ -11,6 +11,8 @@ import type { Subnet } from '../../config/hosts.ts';
 import type { ConnectionEnds } from '../client-socket.ts';
 import type { FrontEndContext } from '../front-end-context.ts';
 import type { ServerTls } from '../tls/server-tls.ts';
+import { Arrival } from './arrival.ts';
+import { paceEnd } from './paced-end.ts';
 
 export interface Accepted {
   /** A paused socket. Its read buffer may already contain bytes. */
@@ -26,6 +28,8 @@ export type Acceptor = (accepted: Accepted) => void;
 export interface AcceptContext extends Pick<FrontEndContext, 'timers' | 'handshakes'> {
   readonly room: Pick<FrontEndContext['room'], 'enter' | 'leave'>;
   readonly log: Pick<FrontEndContext['log'], 'warning'>;
+  /** Absent on the ports for operators and monitoring, which must not wait behind a crowd of clients. */
+  readonly inputTurn?: FrontEndContext['inputTurn'];
 }
 
 export interface ListenerTls {
@@ -52,6 +56,13 @@ export async function withSteps(
   context: AcceptContext,
   serve: Acceptor,
 ): Promise<Acceptor> {
-  const afterProxy = tls === null ? serve : (await import('./tls-acceptor.ts')).tlsAcceptor(tls, context, serve);
+  const { timers, handshakes, inputTurn } = context;
+  const last: Acceptor = (accepted) => {
+    if (inputTurn !== undefined) paceEnd(accepted.socket, inputTurn);
+    serve(accepted);
+  };
+  const next = tls === null ? last : (await import('./tls-acceptor.ts')).tlsAcceptor(tls, context, last);
+  const port = inputTurn === undefined ? null : { timers, handshakes, inputTurn, tls, next };
+  const afterProxy: Acceptor = port === null ? next : (accepted) => new Arrival(port, accepted).start();
   return proxy === null ? afterProxy : (await import('./proxy-acceptor.ts')).proxyAcceptor(proxy, context, afterProxy);
 }

@@ -2,106 +2,91 @@
  * Passes the input of sockets to an HTTP server of Node.js, and limits the time that this takes in one turn.
  *
  * On its own, the server parses up to 2 MiB per connection and turn, in reads of 64 KiB. A single read can contain
- * hundreds of requests or thousands of chunks. Here it gets slices. After `INPUT_MS_OF_ALL_PER_TURN`, a connection that
- * has already passed a slice in this turn has to wait. It continues in a later turn, in the order of arrival.
+ * hundreds of requests or thousands of chunks. Here it gets slices, for which `InputTurn` must have time. The first slice
+ * of a read is light input. For further ones, the connection counts as busy.
  */
 import type { Server } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { Clock } from '../../../proto/base/clock.ts';
-import { RingQueue } from '../../../proto/base/ring-queue.ts';
-import { INPUT_MS_OF_ALL_PER_TURN } from './input-turn.ts';
+import type { InputTurn, InputWaiter } from './input-turn.ts';
 
 /** A slice takes about a millisecond if it consists of the smallest chunks or requests. */
 export const SLICE_BYTES = 8 * 1024;
-/** After a slice that took less than `CHEAP_MS`, as in a plain body, the next one is larger while there is time. */
+/** After a slice that took less than `CHEAP_MS`, as in a plain body, the next one is larger. */
 const LARGE_SLICE_BYTES = 64 * 1024;
 const CHEAP_MS = 0.2;
 
-interface Source {
-  readonly socket: Duplex;
-  /** The server's listener for 'data'. */
-  readonly parse: (slice: Buffer) => void;
-  /** The last turn in which a slice was parsed. */
-  turn: number;
-  isCheap: boolean;
-  isWaiting: boolean;
-}
+type Parse = (slice: Buffer) => void;
 
 export class HttpInput {
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly inputTurn: InputTurn;
   private readonly server: Server;
-  private readonly clock: Pick<Clock, 'monotonicMs'>;
-  private readonly waiting = new RingQueue<Source>();
-  private turn = 0;
-  private isTurnEndScheduled = false;
-  private spentMs = 0;
 
-  constructor(server: Server, clock: Pick<Clock, 'monotonicMs'>) {
+  constructor(server: Server, clock: Pick<Clock, 'monotonicMs'>, inputTurn: InputTurn) {
     this.server = server;
     this.clock = clock;
+    this.inputTurn = inputTurn;
   }
 
   /** Gives a paused socket to the server, and starts reading. */
   serve(socket: Duplex): void {
     this.server.emit('connection', socket);
-    const parse = socket.listeners('data').at(-1) as Source['parse'] | undefined;
+    const parse = socket.listeners('data').at(-1) as Parse | undefined;
     // Node.js does not document that the server listens for 'data'. If it reads in another way, it gets no slices.
     if (parse !== undefined) {
-      const source: Source = { socket, parse, turn: -1, isCheap: false, isWaiting: false };
+      const source = new Source(this, socket, parse);
       // A new listener also stops the server from reading directly from the socket's handle.
-      socket.off('data', parse).on('data', (chunk: Buffer) => this.onData(source, chunk));
+      socket.off('data', parse).on('data', (chunk: Buffer) => source.onData(chunk));
     }
     socket.resume();
   }
+}
 
-  private get hasTime(): boolean {
-    return this.spentMs < INPUT_MS_OF_ALL_PER_TURN;
+class Source implements InputWaiter {
+  private readonly input: HttpInput;
+  private readonly socket: Duplex;
+  /** The server's listener for 'data'. */
+  private readonly parse: Parse;
+  /** `due`: it has waited, so its next slice needs no permission. */
+  private state: 'reading' | 'waiting' | 'due' = 'reading';
+  private isCheap = false;
+
+  constructor(input: HttpInput, socket: Duplex, parse: Parse) {
+    this.input = input;
+    this.socket = socket;
+    this.parse = parse;
   }
 
-  private onData(source: Source, chunk: Buffer): void {
-    const { socket } = source;
+  onData(chunk: Buffer): void {
+    const { socket } = this;
+    const { clock } = this.input;
     let at = 0;
     while (at < chunk.length && !socket.destroyed) {
+      const startMs = clock.monotonicMs();
       // The server pauses the socket too, while a body or a response is not read. In that case, the server resumes it.
-      if (!socket.isPaused() && !this.mayGoOn(source)) this.hold(source);
+      if (!socket.isPaused() && !this.mayParse(at === 0, startMs)) socket.pause();
       if (socket.isPaused()) {
         socket.unshift(chunk.subarray(at));
         return;
       }
-      const end = at + (source.isCheap && this.hasTime ? LARGE_SLICE_BYTES : SLICE_BYTES);
-      this.parse(source, chunk.subarray(at, end));
+      const end = at + (this.isCheap ? LARGE_SLICE_BYTES : SLICE_BYTES);
+      this.parse(chunk.subarray(at, end));
+      this.isCheap = clock.monotonicMs() - startMs < CHEAP_MS;
       at = end;
     }
   }
 
-  private mayGoOn(source: Source): boolean {
-    return !source.isWaiting && (this.hasTime || source.turn !== this.turn);
+  goOn(): void {
+    this.state = 'due';
+    this.socket.resume().read(); // emits the held bytes immediately, so that their time counts
   }
 
-  private hold(source: Source): void {
-    source.socket.pause();
-    if (!source.isWaiting) this.waiting.push(source);
-    source.isWaiting = true;
+  private mayParse(isFirst: boolean, nowMs: number): boolean {
+    if (this.state === 'waiting') return false;
+    const { inputTurn } = this.input;
+    const may = this.state === 'due' || (isFirst ? inputTurn.mayRead(this, nowMs) : inputTurn.mayGoOn(this));
+    this.state = may ? 'reading' : 'waiting';
+    return may;
   }
-
-  private parse(source: Source, slice: Buffer): void {
-    if (!this.isTurnEndScheduled) setImmediate(this.endTurn);
-    this.isTurnEndScheduled = true;
-    source.turn = this.turn;
-    const startMs = this.clock.monotonicMs();
-    source.parse(slice);
-    const tookMs = this.clock.monotonicMs() - startMs;
-    source.isCheap = tookMs < CHEAP_MS;
-    this.spentMs += tookMs;
-  }
-
-  private readonly endTurn = (): void => {
-    this.isTurnEndScheduled = false;
-    this.turn++;
-    this.spentMs = 0;
-    while (this.waiting.length > 0 && this.hasTime) {
-      const source = this.waiting.shift()!;
-      source.isWaiting = false;
-      source.socket.resume().read(); // emits the held bytes immediately, so that their time counts
-    }
-  };
 }

@@ -1,56 +1,197 @@
 /**
- * Limits the time that all connections together spend on input in one turn. A limit per connection is not enough,
- * because the times of busy connections add up.
+ * Divides the time of a turn among the input, logins and closes of all connections. A limit per connection is not
+ * enough, because their times add up. Work is done at once while the turn has time, and otherwise waits in a line:
  *
- * A connection has to wait only if it has recently used up its own share. They continue in later turns, in the order in
- * which they began to wait.
+ *   busy       input of connections that have recently used up their own share
+ *   light      input of the other established connections
+ *   changes    input of connections that are logging in, and the ends of connections
+ *   arrivals   accepted sockets for which nothing has been done; while changes wait, a turn serves only one
+ *
+ * Node.js accepts only one socket per port and turn. If sockets keep coming while turns are long, all lines therefore
+ * wait briefly, so that many short turns empty the queue of the operating system.
+ *
+ * Source: docs/internals/crowds.md.
  */
 import type { Clock } from '../../../proto/base/clock.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
+import { WaitingLine } from '../../base/waiting-line.ts';
 
+/** Time after which all connections wait for the next turn. */
+export const TURN_MS = 20;
 /** Time after which busy connections wait for the next turn. The last one may take INPUT_MS_PER_TURN more. */
 export const INPUT_MS_OF_ALL_PER_TURN = 3;
+/** Waiting changes and arrivals get as much time as the rest of the turn took, within these limits. */
+const SHARE_MS_MIN = 2;
+export const SHARE_MS_MAX = 10;
+/** Changes and arrivals per turn. The limit covers their later work, such as answers and changes of the metadata. */
+export const CHANGES_PER_TURN_MAX = 100;
+/** All lines wait for at most this many sockets, and this time. Its first turns still finish earlier work, and are long. */
+export const ACCEPTS_MAX = 100;
+export const ACCEPTING_MS_MAX = 60;
 
 export interface InputWaiter {
   /** Called when the connection may continue. */
   goOn(): void;
 }
 
+/** Calls `next` when the ticks and promises of the current step have run. They do most of the work of a login. */
+export function afterTicks(next: () => void): void {
+  queueMicrotask(() => process.nextTick(next));
+}
+
 export class InputTurn implements Flushable {
   readonly turnStage = TurnStage.input;
   isDirty = false;
   private readonly turn: TurnQueue;
-  private readonly clock: Clock;
-  private readonly waiting = new RingQueue<InputWaiter>();
-  /** Null until a busy connection continues in this turn. */
+  private readonly clock: Pick<Clock, 'monotonicMs'>;
+  private readonly afterStep: (next: () => void) => void;
+  private readonly busy = new RingQueue<InputWaiter>();
+  private readonly light = new RingQueue<InputWaiter>();
+  private readonly changes = new RingQueue<InputWaiter>();
+  private readonly arrivals = new WaitingLine<InputWaiter>();
+  /** `accepting`: all lines wait. `changing`: changes and arrivals are being served. Both last until `phaseEndsAtMs`. */
+  private phase: 'reading' | 'accepting' | 'changing' = 'reading';
+  private phaseEndsAtMs = 0;
+  /** Null until the first work of this turn. */
   private startedAtMs: number | null = null;
+  /** Null until a busy connection continues in this turn. */
+  private busySinceMs: number | null = null;
+  private changeCount = 0;
+  private flushedAtMs = 0;
+  private changedAtMs = 0;
+  private hasAccepted = false;
+  /** Consecutive turns that have accepted a socket, since the phase `accepting` last began. */
+  private acceptCount = 0;
 
-  constructor(turn: TurnQueue, clock: Clock) {
+  /** @param afterStep `afterTicks`, unless turns are simulated */
+  constructor(turn: TurnQueue, clock: Pick<Clock, 'monotonicMs'>, afterStep = (next: () => void) => next()) {
     this.turn = turn;
     this.clock = clock;
+    this.afterStep = afterStep;
   }
 
-  /** Returns false if `waiter` has to wait. Its `goOn` is then called later. */
+  // Each of the next four methods returns false if `waiter` has to wait. Its `goOn` is then called later.
+
+  /** For a busy connection. */
   mayGoOn(waiter: InputWaiter): boolean {
-    if (this.waiting.length === 0 && this.hasTime) return true;
-    this.waiting.push(waiter);
+    return (this.busy.length === 0 && this.hasBusyTime) || this.hold(this.busy, waiter);
+  }
+
+  /** For the first input of an established connection in a turn. Hot path. */
+  mayRead(waiter: InputWaiter, nowMs: number): boolean {
+    return (this.light.length === 0 && this.hasTime(nowMs)) || this.hold(this.light, waiter);
+  }
+
+  /** For a step of a login or a close. */
+  mayChange(waiter: InputWaiter): boolean {
+    return this.takeChange() || this.hold(this.changes, waiter);
+  }
+
+  /** For an accepted socket. */
+  mayBegin(waiter: InputWaiter): boolean {
+    if (this.arrivals.length === 0 && this.takeChange()) return true;
+    this.addArrival(waiter);
+    return false;
+  }
+
+  /** Runs a step of a login or a close, at once or in a later turn. */
+  change(goOn: () => void): void {
+    if (this.mayChange({ goOn })) goOn();
+  }
+
+  /** Makes an accepted socket wait at least until the end of the turn. */
+  addArrival(waiter: InputWaiter): void {
+    this.arrivals.add(waiter, this.clock.monotonicMs());
+    this.turn.markDirty(this);
+  }
+
+  removeArrival(waiter: InputWaiter): void {
+    this.arrivals.delete(waiter);
+  }
+
+  /** Call it when a port has accepted a socket. */
+  onAccept(): void {
+    this.hasAccepted = true;
+    this.turn.markDirty(this);
+  }
+
+  flush(): void {
+    const nowMs = this.clock.monotonicMs();
+    this.startedAtMs = this.busySinceMs = null;
+    this.changeCount = 0;
+    this.updateAccepting(nowMs);
+    if (this.phase === 'accepting') return;
+    while (this.light.length > 0 && this.hasTime(this.clock.monotonicMs())) this.light.shift()!.goOn();
+    while (this.busy.length > 0 && this.hasBusyTime) this.busy.shift()!.goOn();
+    if (this.changes.length + this.arrivals.length === 0) return;
+    this.turn.markDirty(this);
+    this.phase = 'changing';
+    this.changeCount = 0;
+    const sinceMs = this.clock.monotonicMs();
+    this.phaseEndsAtMs = sinceMs + shareOf(sinceMs - this.changedAtMs);
+    this.changeNext(sinceMs);
+  }
+
+  /** Sockets in two consecutive turns suggest that more are waiting. An ordinary turn follows each accepting phase. */
+  private updateAccepting(nowMs: number): void {
+    const turnMs = nowMs - this.flushedAtMs;
+    this.flushedAtMs = nowMs;
+    this.acceptCount = this.hasAccepted ? this.acceptCount + 1 : 0;
+    this.hasAccepted = false;
+    if (this.acceptCount > 0) this.turn.markDirty(this);
+    if (this.phase === 'accepting') {
+      if (this.acceptCount === 0 || this.acceptCount >= ACCEPTS_MAX || nowMs >= this.phaseEndsAtMs)
+        this.phase = 'reading';
+    } else if (this.acceptCount >= 2 && turnMs >= SHARE_MS_MIN) {
+      this.phase = 'accepting';
+      this.phaseEndsAtMs = nowMs + ACCEPTING_MS_MAX;
+      this.acceptCount = 0;
+    }
+  }
+
+  private changeNext(nowMs: number): void {
+    const hasRoom = nowMs < this.phaseEndsAtMs && this.changeCount++ < CHANGES_PER_TURN_MAX;
+    const isArrivalDue = this.changes.length === 0 || (this.changeCount === 1 && this.arrivals.length > 0);
+    const waiter = !hasRoom ? null : isArrivalDue ? this.arrivals.takeNext(nowMs) : this.changes.shift();
+    if (waiter === null) {
+      this.phase = 'reading';
+      this.changedAtMs = nowMs;
+      return;
+    }
+    waiter.goOn();
+    this.afterStep(() => this.changeNext(this.clock.monotonicMs()));
+  }
+
+  private takeChange(): boolean {
+    const isDue = this.phase === 'changing' || (this.changes.length === 0 && this.hasTime(this.clock.monotonicMs()));
+    return isDue && this.changeCount++ < CHANGES_PER_TURN_MAX;
+  }
+
+  private hold(line: RingQueue<InputWaiter>, waiter: InputWaiter): false {
+    line.push(waiter);
     this.turn.markDirty(this);
     return false;
   }
 
-  flush(): void {
-    this.startedAtMs = null;
-    while (this.waiting.length > 0 && this.hasTime) this.waiting.shift()!.goOn();
-    if (this.waiting.length > 0) this.turn.markDirty(this);
-  }
-
-  private get hasTime(): boolean {
-    const nowMs = this.clock.monotonicMs();
+  private hasTime(nowMs: number): boolean {
     if (this.startedAtMs === null) {
       this.startedAtMs = nowMs;
       this.turn.markDirty(this); // resets the time at the end of the turn
     }
-    return nowMs - this.startedAtMs < INPUT_MS_OF_ALL_PER_TURN;
+    return this.phase !== 'accepting' && nowMs - this.startedAtMs < TURN_MS;
   }
+
+  private get hasBusyTime(): boolean {
+    const nowMs = this.clock.monotonicMs();
+    if (this.busySinceMs === null) {
+      this.busySinceMs = nowMs;
+      this.turn.markDirty(this);
+    }
+    return this.phase !== 'accepting' && nowMs - this.busySinceMs < INPUT_MS_OF_ALL_PER_TURN;
+  }
+}
+
+function shareOf(othersMs: number): number {
+  return Math.min(Math.max(othersMs, SHARE_MS_MIN), SHARE_MS_MAX);
 }

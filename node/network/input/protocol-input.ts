@@ -108,11 +108,13 @@ export class ProtocolInput<Parser extends ProtocolParser> implements SocketListe
 
   onEnd(): void {
     this.endCause ??= 'closed by the client without DISCONNECT';
+    this.gate.hurry();
     this.owner.onInputEnd();
   }
 
   onClosed(cause: string): void {
     this.endCause ??= cause;
+    this.gate.hurry();
     this.owner.onSocketClosed();
     this.owner.onInputEnd();
   }

@@ -34,6 +34,8 @@ export interface HoldReason {
 export class ReadingGate implements Flushable, InputWaiter {
   readonly turnStage = TurnStage.input;
   isDirty = false;
+  /** Set it until the login is complete. The input then shares the time of logins. */
+  isLoggingIn = false;
   private readonly owner: ReadingGateOwner;
   private readonly turn: TurnQueue;
   private readonly clock: Clock;
@@ -80,11 +82,12 @@ export class ReadingGate implements Flushable, InputWaiter {
 
   /** Counts the bytes of a chunk. May stop reading until the next turn. */
   count(bytes: number): void {
-    if (this.turnBytes === 0 && !this.isResumed) this.startTurn();
+    const isFirst = this.turnBytes === 0 && !this.isResumed;
+    if (isFirst) this.startTurn();
     this.turnBytes += bytes;
     this.turn.markDirty(this);
     if (this.turnBytes >= INPUT_BYTES_PER_TURN) this.stopForTurn();
-    else if (this.isBusy && !this.isStopped && !this.mayGoOn()) this.stop();
+    else if (!this.isStopped && (this.isBusy ? !this.mayGoOn() : isFirst && !this.mayRead())) this.stop();
   }
 
   /**
@@ -111,6 +114,11 @@ export class ReadingGate implements Flushable, InputWaiter {
     this.owner.goOnReading();
   }
 
+  /** Call it when the stream ends. Input that only waits for other connections is then handled before that end. */
+  hurry(): void {
+    if (this.isWaiting && !this.isBusy) this.goOn();
+  }
+
   private startTurn(): void {
     this.startedAtMs = this.clock.monotonicMs();
     this.lookedAtMs = this.startedAtMs;
@@ -131,6 +139,12 @@ export class ReadingGate implements Flushable, InputWaiter {
 
   private mayGoOn(): boolean {
     if (!this.isWaiting) this.isWaiting = !this.inputTurn.mayGoOn(this);
+    return !this.isWaiting;
+  }
+
+  private mayRead(): boolean {
+    const { inputTurn } = this;
+    this.isWaiting = !(this.isLoggingIn ? inputTurn.mayChange(this) : inputTurn.mayRead(this, this.startedAtMs));
     return !this.isWaiting;
   }
 

@@ -35,7 +35,7 @@ export class HttpBackend implements Backend {
     const paths = [authHttpUserPath, authHttpVhostPath, authHttpResourcePath, authHttpTopicPath];
     this.context = context;
     this.server = node.servers.named([...new Set(paths.map((path) => new URL(path).origin))].join(', '));
-    this.slots = new RequestSlots({ count: CONNECTIONS_MAX, waitMsMax: authHttpRequestTimeoutMs });
+    this.slots = new RequestSlots(node.clock, { count: CONNECTIONS_MAX, waitMsMax: authHttpRequestTimeoutMs });
     this.client = new HttpClient(authHttpTls, {
       connectionTimeoutMs: authHttpConnectionTimeoutMs,
       requestTimeoutMs: authHttpRequestTimeoutMs,

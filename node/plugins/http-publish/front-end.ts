@@ -55,7 +55,7 @@ export class HttpPublishFrontEnd implements SocketService {
     http.on('checkContinue', (request, response) => this.onRequest(request, response, true));
     http.on('checkExpectation', (request, response) => this.onRequest(request, response, false));
     http.on('clientError', (error, socket) => this.onClientError(error, socket));
-    this.input = new HttpInput(http, node.broker.clock);
+    this.input = new HttpInput(http, node.broker.clock, node.inputTurn);
   }
 
   readonly accept: Acceptor = (accepted) => {

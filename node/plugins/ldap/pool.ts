@@ -32,7 +32,7 @@ export class LdapPool {
     const { ldapServers, ldapPort, ldapPoolSize, ldapTimeoutMs } = context.config;
     this.context = context;
     this.server = context.servers.named(ldapServers.map((host) => `${host}:${ldapPort}`).join(', '));
-    this.slots = new RequestSlots({ count: ldapPoolSize, waitMsMax: ldapTimeoutMs });
+    this.slots = new RequestSlots(context.clock, { count: ldapPoolSize, waitMsMax: ldapTimeoutMs });
     this.hosts = ldapServers;
     context.stopped.addEventListener('abort', () => this.closeIdle());
   }

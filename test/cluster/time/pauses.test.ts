@@ -53,7 +53,18 @@ test('only the pauses after a time count, also one that no tick has seen yet', a
 test('the oldest pauses are forgotten', () => {
   const machine = new Machine();
   for (let i = 0; i < INTERVALS_MAX + 5; i++) machine.skip(1000);
-  assert.equal(machine.clock.pausedMsSince(0), INTERVALS_MAX * 1000);
+  assert.equal(machine.clock.pausedMsSince(0), INTERVALS_MAX * (1000 - PAUSES_TICK_MS));
+});
+
+test('a time limit also ends if every turn is as long as a pause', async () => {
+  const machine = new Machine();
+  let endedAtMs = 0;
+  machine.timers.after(2000, () => (endedAtMs = machine.nowMs));
+  for (let turn = 0; turn < 20; turn++) {
+    machine.skip(500);
+    await nextTurn();
+  }
+  assert.equal(endedAtMs, 4500);
 });
 
 test('a time limit ends after its running time, and a heartbeat is sent at once after a pause', async () => {

@@ -102,7 +102,7 @@ export class Handshake {
 
   private async logIn(mechanism: string, response: Buffer): Promise<void> {
     const { context, socket, input } = this.connection;
-    const hasLeft = (): boolean => this.connection.isEnded;
+    const hasLeft = (): boolean => this.connection.hasLeft;
     // A login that is not checked in time gets no outcome. Libraries give up after any, but reconnect after a lost socket.
     this.layer = 'none';
     try {

@@ -134,8 +134,7 @@ export class MqttClient extends SingleChannelClient implements SessionClient, Ex
   // SessionClient.
 
   get hasLeft(): boolean {
-    const { endCause, parser } = this.connection.input;
-    return endCause !== null && parser.bufferedBytes === 0;
+    return this.connection.hasLeft;
   }
 
   consume(source: MessageSource): Promise<void> {

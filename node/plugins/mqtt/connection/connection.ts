@@ -100,7 +100,7 @@ export class MqttConnection extends ProtocolConnection implements PacketSink, Ne
     const relay = node.relay.current;
     if (relay !== null && (await relay.take(node, this, this.greetingOf(connect, login)))) return;
     const target = { vhost: login.vhost, clientId: terms.clientId };
-    const accepted = await logIn(node, this.socket, login, { ...target, hasLeft: () => this.isEnded });
+    const accepted = await logIn(node, this.socket, login, { ...target, hasLeft: () => this.hasLeft });
     const identity = identityOf(node, this.socket, accepted, { ...target, protocol: PROTOCOL_LABELS[terms.version] });
     const client = await whenDecided(() => (this.isEnded ? null : this.enterVhost(identity, terms, login.mechanism)));
     await client?.open(connect);

@@ -110,7 +110,7 @@ export class StompConnection extends ProtocolConnection implements FrameSink, Ne
       const prefersText = settings.webSocketFrame === 'text';
       if (await relay.take(node, this, { protocol: 'stomp', ...said, prefersText })) return;
     }
-    const accepted = await logIn(node, this.socket, credentials, { vhost, hasLeft: () => this.isEnded });
+    const accepted = await logIn(node, this.socket, credentials, { vhost, hasLeft: () => this.hasLeft });
     const identity = identityOf(node, this.socket, accepted, { vhost, protocol: 'stomp' });
     await whenDecided(() => this.isEnded || this.enterVhost(identity, terms, credentials.mechanism));
     if (this.isEnded) return;

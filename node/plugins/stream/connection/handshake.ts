@@ -141,7 +141,7 @@ export class Handshake {
     const credentials = this.credentials(mechanism, response);
     try {
       this.login = await logIn(connection.context.node, connection.socket, credentials, {
-        hasLeft: () => connection.isEnded,
+        hasLeft: () => connection.hasLeft,
       });
     } catch (error) {
       if (error instanceof Refusal) return this.refuse(key, correlationId, Code.internalError, error.message);
