@@ -16,11 +16,13 @@
  * not compare logs.
  */
 
+import { isChecking } from '../../proto/base/invariant.ts';
 import { removeQueue } from './apply-queue.ts';
 import { type Removal, removeAtOnce } from './apply-removal.ts';
-import type { NodeDefinition, QueueDefinition, QueueReplication } from './definitions.ts';
+import { type NodeDefinition, type QueueDefinition, type QueueReplication, rowKey } from './definitions.ts';
 import { hasFeature } from './features.ts';
 import { withoutMember, withoutNode } from './missing-copies.ts';
+import { checkRosterChange } from './roster-invariants.ts';
 import type { MetadataState } from './state.ts';
 import { isUp } from './state.ts';
 
@@ -84,7 +86,7 @@ export function install(state: MetadataState, queue: ReplicatedDefinition, leade
     put(state, queue);
     return;
   }
-  state.put('queues', {
+  putRoster(state, {
     ...queue,
     leader,
     epoch: queue.epoch + 1,
@@ -216,7 +218,12 @@ export function isLeaderless(state: MetadataState, queue: QueueDefinition): bool
 /** Stores a changed roster with the next version, without an election. */
 export function put(state: MetadataState, queue: ReplicatedDefinition): void {
   const { replication } = queue;
-  state.put('queues', { ...queue, replication: { ...replication, version: replication.version + 1 } });
+  putRoster(state, { ...queue, replication: { ...replication, version: replication.version + 1 } });
+}
+
+function putRoster(state: MetadataState, queue: ReplicatedDefinition): void {
+  if (isChecking) checkRosterChange(state.get('queues', rowKey(queue.vhost, queue.name))!, queue);
+  state.put('queues', queue);
 }
 
 function replicatedOn(state: MetadataState, nodeId: string): ReplicatedDefinition[] {

@@ -9,6 +9,7 @@
  */
 
 import { count } from '../../proto/base/count-text.ts';
+import { invariant, isChecking } from '../../proto/base/invariant.ts';
 import { queueText } from '../../proto/base/resource-text.ts';
 import { type JoinFrame, type ReplicationFrame, ReplicationKind } from '../../proto/peer/replication-frames.ts';
 import type { QueueDefinition } from '../metadata/definitions.ts';
@@ -18,7 +19,7 @@ import type { InSyncChange } from '../replication/in-sync-set.ts';
 import { LeaderLog } from '../replication/leader-log.ts';
 import type { LeaderNode, LeaderOutput } from '../replication/leader-output.ts';
 import type { Replica } from '../replication/replica.ts';
-import { type QueueRole, Severity } from '../replication/role.ts';
+import { type QueueRole, replicaOf, Severity } from '../replication/role.ts';
 import { BUSY_MS, whenToSend } from '../replication/when-to-send.ts';
 import type { DamagedCopies } from './damaged-copies.ts';
 import type { Disputes } from './disputes.ts';
@@ -154,7 +155,12 @@ export class QueueCopy implements LeaderOutput {
     this.endRole();
     const { host, replica, queue } = this;
     const nowMs = host.nowMs();
-    this.leader = new LeaderLog(host, replica, host.roleOf(this), this, nowMs);
+    const role = host.roleOf(this);
+    if (isChecking) {
+      const isRegistered = (replicaOf(role, host.nodeId)?.incarnation ?? 0) >= host.incarnation;
+      invariant(isRegistered, 'a node leads only after its registration (rule 17)');
+    }
+    this.leader = new LeaderLog(host, replica, role, this, nowMs);
     this.advancedAtMs = nowMs;
     for (const { nodeId } of queue.replication.replicas) {
       if (nodeId !== host.nodeId && host.isAway(nodeId)) this.leader.onLinkDown(nodeId);

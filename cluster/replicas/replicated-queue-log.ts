@@ -21,7 +21,7 @@
  * all messages, including transient ones. A message may be delivered when `onStored` has reached its position, or
  * immediately if `mayHandOut` allows it (rule 8). There is one object per epoch. After `end` it does nothing.
  */
-import { invariant } from '../../proto/base/invariant.ts';
+import { invariant, isChecking } from '../../proto/base/invariant.ts';
 import { PositionSet } from '../../proto/base/position-set.ts';
 import { RingQueue } from '../../proto/base/ring-queue.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../proto/base/turn-queue.ts';
@@ -143,6 +143,11 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
 
   /** @param mayRequeue returns whether every node can read a requeue */
   constructor(leader: LeaderLog, turn: TurnQueue, addresses: AddressCache, mayRequeue: () => boolean) {
+    if (isChecking) {
+      invariant(leader.watermark >= leader.startLast, 'a queue opens when the former epochs are committed (rule 13)');
+      invariant(leader.replica.holes.isEmpty, 'a queue opens when its holes are settled (rule 31)');
+      invariant(leader.inheritance.state !== 'unchecked', 'a queue opens when its bound is checked (rule 63)');
+    }
     this.leader = leader;
     this.turn = turn;
     this.addresses = addresses;
@@ -447,6 +452,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
    */
   flush(): void {
     if (this.isEnded) return;
+    this.checkUnwritten();
     const isUrgent = this.isBarrierUrgent || this.purging.length > 0 || this.settling.length > SETTLING_MAX;
     if (this.hasDeferredTransient && !isUrgent && !this.hasUnsentForDisk) {
       this.keepDeferringTransient();
@@ -454,6 +460,19 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     }
     this.flushUnwritten();
     if (!this.hasUnwrittenMessages) this.flushUnsent(isUrgent);
+  }
+
+  private checkUnwritten(): void {
+    const { sliced, deferred } = this;
+    invariant(sliced.length === 0 || deferred.length === 0, 'deferred and sliced messages do not share positions');
+    if (!isChecking) return;
+    invariant(
+      !deferred.isTransient || this.leader.isSole,
+      'a confirmed message is in the log before there are followers',
+    );
+    invariant(sliced.length > 0 === this.slicedPositionCount > 0, 'only sliced messages reserve positions');
+    invariant(deferred.publishes.length > 0 === deferred.bytes > 0, 'only deferred messages count as such');
+    invariant(this.uncommitted.length > 0 === this.uncommittedBytes > 0, 'only uncommitted messages count as such');
   }
 
   /** True if an unsent operation must survive a restart. It cannot wait behind transient messages. */
@@ -505,6 +524,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   }
 
   appendUnsent(): void {
+    invariant(!this.hasUnwrittenMessages, 'no operation takes the position of a message (rule 3)');
     this.appendChanges();
     this.placeBarriers();
   }
@@ -544,6 +564,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
 
   onCommitted(watermark: number): void {
     if (this.isEnded) return;
+    invariant(watermark <= this.leader.watermark, 'only what is committed is confirmed (rule 8)');
     const { uncommitted } = this;
     for (let item = uncommitted.peek(); item !== null && item.position <= watermark; item = uncommitted.peek()) {
       uncommitted.shift();

@@ -2,6 +2,7 @@
  * The leader's view of one follower since its last join: what the leader has sent, and what the follower has answered
  * and requested. All of this ends with the feed (rules 7 and 32).
  */
+import { invariant, isChecking } from '../../proto/base/invariant.ts';
 import { encodeBatch, type FrameHead } from '../../proto/peer/replication-frames.ts';
 import type { SendingLog } from './leader-output.ts';
 import { UNKNOWN } from './replica.ts';
@@ -85,6 +86,7 @@ export class FollowerFeed implements FrameHead {
     for (let batch = tail.at(this.next); batch !== null && !this.isWithheld; batch = tail.at(this.next)) {
       if (!links.canSend(this.nodeId, log)) return;
       const { epoch, first, count, bytes } = batch;
+      if (isChecking) invariant(first === this.next, 'a feed has no gap (rule 9)');
       links.send(this.nodeId, encodeBatch(this, watermark, epoch, first, count, bytes));
       this.next = batch.last + 1;
       this.sentPublish = Math.min(log.lastPublish, batch.last);

@@ -4,8 +4,9 @@
  *
  * Source: rules 7, 9, 13, 15, 16, 32, 49.
  */
+import { invariant, isChecking } from '../../proto/base/invariant.ts';
 import { encodeFrame, type FrameHead, type JoinFrame, ReplicationKind } from '../../proto/peer/replication-frames.ts';
-import { answerJoin } from './diff-sync.ts';
+import { answerJoin, provenCommitted } from './diff-sync.ts';
 import { FollowerFeed } from './follower-feed.ts';
 import { type InSyncSet, ReplicaHealth } from './in-sync-set.ts';
 import type { SendingLog } from './leader-output.ts';
@@ -38,6 +39,10 @@ export class Followers {
     const isWithheld = this.mustWithhold(nodeId);
     const asked = isWithheld ? { ...join, isSyncOpen: true } : join;
     const { frames, next, isIncomplete } = answerJoin(replica, asked, role.uncompared.includes(nodeId));
+    if (isChecking) {
+      invariant(replica.watermark >= provenCommitted(replica, join), 'a join is answered after its proof (rule 24)');
+      invariant(next >= replica.tail.first, 'the operations that follow an answer are in memory (rule 23)');
+    }
     const { feedId: number, incarnation, assignment } = join;
     const feed = new FollowerFeed(nodeId, replica.queueId, role.epoch, number, incarnation, assignment, next);
     feed.owesSinceMs = nowMs; // the follower must report its stored position

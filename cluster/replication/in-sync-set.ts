@@ -7,6 +7,7 @@
  * applies a newer version of the roster. Proposals are checked when they are applied (rules 10 to 12). This class never
  * proposes to shrink the set below its minimum size, or to give up the second copy for a mirror that may return (rule 55).
  */
+import { invariant, isChecking } from '../../proto/base/invariant.ts';
 import type { LeaderNode } from './leader-output.ts';
 import { type QueueRole, type ReplicaRole, Severity } from './role.ts';
 
@@ -110,9 +111,20 @@ export class InSyncSet {
       added: added.map(({ nodeId, incarnation, assignment }) => ({ nodeId, incarnation, assignment })),
       ...(loneAt >= 0 && { loneAt }),
     };
+    if (isChecking) this.checkProposal(kept);
     this.isProposalOpen = true;
     this.remember(change);
     return change;
+  }
+
+  private checkProposal(kept: readonly ReplicaRole[]): void {
+    const discCount = kept.filter(({ isDisc }) => isDisc).length;
+    for (const replica of this.role.replicas) {
+      if (!this.isMember(replica.nodeId) || kept.includes(replica)) continue;
+      invariant(replica.nodeId !== this.self, 'the leader stays a member (rule 14)');
+      invariant(!replica.isDisc || discCount >= this.role.minInSync, 'the set keeps its minimum size (rule 11)');
+      invariant(!this.isExpectedBack(replica.nodeId) || kept.length > 1, 'the set keeps its second copy (rule 55)');
+    }
   }
 
   /**

@@ -18,7 +18,7 @@
  * Source: rules 3, 6 to 9, 13, 16, 20, 23, 24, 28, 31, 32, 39, 40, 48, 49, 55, 61 to 63.
  */
 
-import { invariant } from '../../proto/base/invariant.ts';
+import { invariant, isChecking } from '../../proto/base/invariant.ts';
 import { OPERATION_BYTES_MAX, OPERATION_PAIRS_MAX, Operation, OperationKind } from '../../proto/entry/operation.ts';
 import type { FetchFrame, FrameHead, JoinFrame, StoredFrame } from '../../proto/peer/replication-frames.ts';
 import type { StoredEntry } from '../../storage/replicas/replica-store.ts';
@@ -114,6 +114,8 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     }
     this.settleHoles();
     this.syncTarget = replica.last;
+    invariant(!replica.isSyncOpen, 'a leader fetches no messages (rule 40)');
+    if (isChecking) invariant(role.inSync.includes(self), 'only a member leads (rule 19)');
     output.wake();
   }
 
@@ -259,6 +261,9 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     invariant(entry.length <= OPERATION_BYTES_MAX, 'a body that is too large for an operation has parts');
     this.lastPublish = position;
     this.appendOperation(Operation.publish(this.epoch, position, isPersistent, publisherId, sequence, entry));
+    if (isChecking && publisherId !== 0) {
+      invariant(this.admit(publisherId, sequence) >= 0, 'the log recognises its publishes (rule 20)');
+    }
     return position;
   }
 
@@ -480,6 +485,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
   /** Applies another version of the roster in the same epoch. */
   onRole(role: QueueRole): void {
     invariant(role.epoch === this.epoch, 'a leader serves one epoch');
+    if (isChecking) invariant(role.version >= this.role.version, 'rosters are applied in order (rule 10)');
     this.batch.close(); // close the batch now: a role without followers builds no batches
     this.replica.applySkipped();
     const wasPair = this.isPair;
@@ -598,10 +604,25 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     watermark = Math.max(watermark, Math.min(this.proven, replica.stored));
     if (watermark <= replica.watermark) return;
     if (!this.mayConfirm) return;
+    invariant(watermark <= replica.stored, 'the leader has stored what it commits (rule 7)');
+    if (isChecking && watermark > this.proven) this.checkCommit(watermark);
     this.stuckSinceMs = Infinity;
     replica.commit(watermark);
     this.output.onCommitted(watermark);
     this.output.wake();
+  }
+
+  private checkCommit(watermark: number): void {
+    const { role, node, followers, replica } = this;
+    invariant(!role.isShort || watermark < replica.tail.first, 'a short set commits nothing new (rule 11)');
+    for (const nodeId of role.inSync) {
+      if (nodeId === node.nodeId) continue;
+      const feed = followers.get(nodeId);
+      invariant(feed !== undefined && feed.stored >= watermark, 'every member has what is committed (rule 8)');
+      const { incarnation, assignment } = replicaOf(role, nodeId)!;
+      const isSame = feed.incarnation === incarnation && feed.assignment === assignment;
+      invariant(isSame, 'only the answers of the present replica count (rules 15 and 32)');
+    }
   }
 
   private review(): void {
@@ -610,6 +631,16 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     const needsNote = !this.isLoneBoundSafe && !this.isOwnDiskEnough;
     const change = this.set.review(this.healthOf, needsNote ? this.loneAt : -1, isStuck);
     if (change === null) return;
+    for (const { nodeId } of change.added) {
+      if (nodeId === this.node.nodeId) continue;
+      const stored = this.followers.get(nodeId)?.stored ?? UNKNOWN;
+      invariant(
+        stored >= this.watermark && stored >= this.startLast,
+        'a new member has every confirmed message (rule 13)',
+      );
+      invariant(this.set.required.includes(nodeId), 'commits wait for a proposed member (rule 6)');
+      if (isChecking) invariant(stored >= this.loneAt, 'a new member has the lone bound (rule 61)');
+    }
     this.output.propose(change);
   }
 

@@ -13,7 +13,7 @@
  *            (rules 30, 31), and messages of damaged records (rule 45)
  *   wanted   messages that a diff sync has not fetched yet (rule 25)
  */
-import { invariant } from '../../proto/base/invariant.ts';
+import { invariant, isChecking } from '../../proto/base/invariant.ts';
 import { PositionSet } from '../../proto/base/position-set.ts';
 import { RingQueue } from '../../proto/base/ring-queue.ts';
 import {
@@ -210,6 +210,7 @@ export class Replica implements ReplicaLogListener {
     this.watermark = watermark;
     this.applyUpTo(watermark);
     this.evict();
+    if (isChecking) this.checkPositions();
   }
 
   get isShared(): boolean {
@@ -234,7 +235,9 @@ export class Replica implements ReplicaLogListener {
     this.log.commit(position, this.publishers.commit(position));
   }
 
-  private apply({ kind, numbers }: Operation): void {
+  private apply({ kind, numbers, position }: Operation): void {
+    const isCommitted = position <= this.watermark || this.owner?.isSole === true;
+    invariant(isCommitted, 'only a committed operation changes stored messages (rule 4)');
     if (kind === OperationKind.requeue) {
       for (let i = 0; i < numbers.length; i += RETURN_ROW_LENGTH) this.log.requeue(returnRowAt(numbers, i));
     } else for (let i = 0; i < numbers.length; i += 2) this.settle(numbers[i]!, numbers[i + 1]!);
@@ -265,6 +268,7 @@ export class Replica implements ReplicaLogListener {
     if (last >= this.last) return;
     invariant(last >= this.watermark, 'nothing below the watermark is cut');
     this.truncate(last);
+    if (isChecking) this.checkPositions();
   }
 
   private truncate(last: number): void {
@@ -279,6 +283,9 @@ export class Replica implements ReplicaLogListener {
       this.pending.pop();
     }
     this.log.truncate(last);
+    if (!isChecking) return;
+    const isUndone = last < this.watermark || this.publishers.all(Infinity).every((row) => row.position <= last);
+    invariant(isUndone, 'the table of publishers is truncated with the log (rule 20)');
   }
 
   /**
@@ -310,6 +317,17 @@ export class Replica implements ReplicaLogListener {
     this.stored = UNKNOWN;
     const { publishers, counts } = answer;
     this.log.startSync({ position: until, history: this.history.all, publishers, live, wanted, plan, counts });
+    if (isChecking) this.checkPositions();
+  }
+
+  private checkPositions(): void {
+    const { watermark, applied, stored, last, pending, history } = this;
+    invariant(watermark <= applied && applied <= last, 'what is committed is applied, and is in the log (rule 4)');
+    invariant(stored <= last, 'the stored position is inside the log (rule 5)');
+    invariant(this.wanted === null || stored === UNKNOWN, 'an open sync has no stored position (rule 27)');
+    invariant((history.all.at(-1)?.first ?? -1) <= last, 'an epoch of the history has an operation (rule 1)');
+    const isAbove = (pending.peek()?.position ?? Infinity) > applied && (pending.peekLast()?.position ?? -1) <= last;
+    invariant(isAbove, 'the operations that have not taken effect are above the watermark (rule 4)');
   }
 
   /** Returns the live messages up to `until` that this replica has. */

@@ -2,6 +2,7 @@
  * Limits the missing messages that are on their way to one node, from the start of their read until the node has written
  * them. This limits the memory on both nodes if the link or the disk is slow. The queues that wait take turns.
  */
+import { invariant, isChecking } from '../../proto/base/invariant.ts';
 
 /** Below the size at which a link pauses its senders, so that new operations still reach the followers. */
 export const WINDOW_BYTES = 6 * 1024 * 1024;
@@ -39,6 +40,7 @@ export class SyncWindow {
   remove(user: WindowUser, bytes: number): void {
     this.waiting.delete(user);
     this.bytes -= bytes;
+    if (isChecking) invariant(this.bytes >= 0, 'only bytes that have entered a window leave it');
   }
 
   run(): void {

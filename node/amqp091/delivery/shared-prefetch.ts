@@ -11,6 +11,7 @@
  *
  * Source: replication rule 47, behaviour 120.
  */
+import { invariant, isChecking } from '../../../proto/base/invariant.ts';
 import type { Timers } from '../../base/timers.ts';
 import type { CreditQuestion } from '../../broker/queue/queue.ts';
 import type { QueueSubscription } from '../../network/consuming/queue-subscription.ts';
@@ -174,9 +175,20 @@ export class SharedPrefetch {
       if (share.state === 'idle' && isOff) share.set('idle', spare);
       if (share.isChanged) share.send();
     }
+    if (isChecking) this.checkCredit();
     if (this.isTicking || busyCount === 0 || slots.limitedCount >= slots.limit) return;
     this.isTicking = true;
     this.timers.after(TICK_MS, this.tick);
+  }
+
+  private checkCredit(): void {
+    const freeCount = Math.max(0, this.slots.limit - this.slots.limitedCount);
+    let reservedCount = 0;
+    for (const { state, credit } of this.shares) {
+      invariant(credit >= 0 && (freeCount > 0 || credit === 0), 'a full channel gives no credit (rule 47)');
+      if (state === 'busy') reservedCount += credit;
+    }
+    invariant(reservedCount <= freeCount, 'only free slots are reserved (rule 47)');
   }
 
   /** A consumer with an equal part of the limit in unused slots is passed over. A slow queue would collect them all. */

@@ -8,6 +8,7 @@ import type { Carry, CommitListener, FollowedLog, LeadershipListener } from '../
 import { ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-log.ts';
 import { Bound } from '../../../cluster/replication/bound.ts';
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
+import { invariant } from '../../../proto/base/invariant.ts';
 import { AddressCache } from '../../../proto/entry/address-cache.ts';
 import type { QueueClient } from '../proxy/queue-client.ts';
 import type { QueueContext } from '../queue/context.ts';
@@ -129,6 +130,7 @@ export class Leaderships implements LeadershipListener {
 
   /** @param local null for a stream */
   private begin(client: QueueClient, leadership: Leadership, local: LocalQueue | null): void {
+    invariant(!this.queues.has(client.id), 'a node leads a queue in one epoch at a time (rule 34)');
     this.queues.set(client.id, leadership);
     leadership.queue.start();
     client.led = leadership.queue;

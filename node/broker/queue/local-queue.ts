@@ -12,6 +12,7 @@
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import type { Carry } from '../../../cluster/replicas/leaderships.ts';
+import { queueInvariant } from '../../../proto/base/invariant.ts';
 import { queueText, resourceText } from '../../../proto/base/resource-text.ts';
 import { TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
@@ -31,6 +32,7 @@ import type { QueueContext } from './context.ts';
 import { ConsumerCapacity } from './delivery/capacity.ts';
 import { CreditQuestions } from './delivery/credit-questions.ts';
 import { Dispatcher } from './delivery/dispatcher.ts';
+import { checkAccounts } from './inspection/accounts.ts';
 import { type BrowseRequest, Browser } from './inspection/browser.ts';
 import { consumersOf, type QueueParts, statusOf } from './inspection/queue-status.ts';
 import { carryTransient } from './lifecycle/conversion.ts';
@@ -217,6 +219,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
 
   /** Assigns a message to the holder that received it from the previous leader. */
   claim(holder: HolderId, item: QueuedMessage): void {
+    queueInvariant(this, this.isOpening, 'claims precede the first delivery (rule 52)');
     const held = this.unsettled.holder(holder) ?? this.unsettled.open(holder, null, 0);
     this.contents.claim(item);
     this.dispatcher.hold(held, item, held.consumer?.request.isAutoAck === true);
@@ -449,6 +452,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     this.capacity.sample(nowMs, isFree);
     this.lastActiveMs = nowMs;
     this.timers.setDeadline(nowMs, contents.timeMs);
+    checkAccounts(this);
   }
 
   advance(monotonicMs: number): void {

@@ -15,6 +15,7 @@
  */
 
 import { PEER_QUEUE_REST_BYTES } from '../../../cluster/peer-network.ts';
+import { invariant, isChecking } from '../../../proto/base/invariant.ts';
 import { NUMBER_MAX } from '../../../proto/peer/queue-frames.ts';
 
 /** Bytes of deliveries between two checkpoints. */
@@ -72,5 +73,6 @@ export class DeliveryWindow {
     const bytes = Math.max(0, this.unreadBytes - laterBytes);
     this.unreadBytes -= bytes;
     this.shared.unreadBytes -= bytes;
+    if (isChecking) invariant(this.shared.unreadBytes >= this.unreadBytes, 'the shared window includes each window');
   }
 }

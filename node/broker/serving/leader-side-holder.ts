@@ -1,4 +1,5 @@
 /** The leader's side of a RemoteHolder. Sends deliveries to the client's node, and records the unsettled ones. */
+import { invariant, isChecking } from '../../../proto/base/invariant.ts';
 import { RunMap } from '../../../proto/base/run-map.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
@@ -134,6 +135,7 @@ export class LeaderSideHolder implements ConsumerSink, QueueReplySink {
     if (this.holdsDeliveries) this.held.set(position, epoch);
     const { carrier } = this.clients;
     if (carrier === null) return; // the message is requeued when the next link reports that the client lacks it
+    if (isChecking) invariant(this.isAttached, 'a new link gets deliveries after its report (rule 35)');
     const path = carrier.pathOf(this.queue.id, message.bodyBytes);
     const item = placed(epoch, position, message, isRedelivered, deliveryCount, failedCount);
     path.answers.onDelivery(this.remoteId, item, message);

@@ -7,6 +7,7 @@
  *
  * Source: AMQP 1.0, section 2.6.7 (flow control); replication rule 47.
  */
+import { invariant, isChecking } from '../../../proto/base/invariant.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Session } from '../../broker/front-end/session.ts';
 import {
@@ -102,6 +103,7 @@ export abstract class CreditSubscription extends QueueSubscription {
       return;
     }
     this.credit--;
+    if (isChecking) invariant(this.credit >= 0, 'a client gets no more than its credit (rule 47)');
     this.deliver(epoch, position, message, isRedelivered, deliveryCount, failedCount);
   }
 

@@ -61,6 +61,7 @@ class OneCopy {
       (this.log = new ReplicatedQueueLog(leader, this.bench.context.turn, new AddressCache(), () => true));
     return {
       nodeId: 'a',
+      incarnation: 1,
       replicaLagMaxMs: 1000,
       syncPace: new SyncPace(),
       listener: { onLeading, onDeposed: () => this.log.end() },

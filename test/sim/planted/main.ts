@@ -1,19 +1,26 @@
 /**
  * Breaks one rule after the other, and runs the check that must detect it:
- * `node dist/test/sim/planted/main.js [--only PART-OF-NAME] [--tries 5000] [--seconds 300]`.
+ * `node dist/test/sim/planted/main.js [--only PART-OF-NAME] [--sample 40 [--seed 1]] [--tries 5000] [--seconds 300]`.
  *
- * Prints one line for each rule: the number of lives or walks until the detection, or the test. The exit code
- * is 1 if a broken rule was not detected.
+ * Prints one line for each rule: the number of lives or walks until the detection, or the test. It says `asserted` if an
+ * assertion of the product has failed there, and `noticed` if only the test has. The exit code is 1 if a broken rule was
+ * not detected.
  */
+import '../../support/checking.ts';
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
+import { VIOLATION_PREFIX } from '../../../proto/base/invariant.ts';
+import { Random } from '../../fuzz/core/random.ts';
 import type { Catcher } from './fault.ts';
 import { PLANTED } from './rules.ts';
 
 const { values } = parseArgs({
   options: {
     only: { type: 'string', default: '' },
+    /** Number of rules, which `seed` chooses. */
+    sample: { type: 'string', default: 'Infinity' },
+    seed: { type: 'string', default: '1' },
     /** Number of lives or walks for each rule. */
     tries: { type: 'string', default: '5000' },
     /** Limit for each rule. Random checks normally detect a broken rule within a minute. */
@@ -45,18 +52,26 @@ function noticedBy(number: number, by: Catcher): string | null {
   });
   const said = stderr + stdout; // the report of a test contains its errors
   if (said.includes('has not once')) throw new Error(said.slice(0, 500));
-  if ('test' in by) return /^ *not ok \d+ - (.*)/m.exec(stdout)?.[1] ?? null;
+  if ('test' in by) {
+    const title = /^ *not ok \d+ - (.*)/m.exec(stdout)?.[1];
+    const violation = new RegExp(`${VIOLATION_PREFIX}.*`).exec(said)?.[0];
+    return title === undefined ? null : violation === undefined ? title : `${title}: ${violation}`;
+  }
   const found = /^\S+ (?:seed )?(\d+): (.{0,120})/m.exec(stdout);
   return found === null ? null : `${found[1]} ${'lives' in by ? 'lives' : 'walks'}: ${found[2]}`;
 }
 
-let [passed, missed] = [0, 0];
-for (const [number, { name, by }] of PLANTED.entries()) {
-  if (!name.includes(values.only)) continue;
-  const noticed = noticedBy(number, by);
-  if (noticed === null) missed++;
-  else passed++;
-  console.log(`${noticed === null ? 'MISSED ' : 'noticed'}  ${name}  <- ${noticed ?? JSON.stringify(by)}`);
+const random = new Random(Number(values.seed));
+const chosen = [...PLANTED.entries()].filter(([, { name }]) => name.includes(values.only));
+while (chosen.length > Number(values.sample)) chosen.splice(random.below(chosen.length), 1);
+
+const counts = { asserted: 0, noticed: 0, MISSED: 0 };
+for (const [number, { name, by }] of chosen) {
+  const found = noticedBy(number, by);
+  const result = found === null ? 'MISSED' : found.includes(VIOLATION_PREFIX) ? 'asserted' : 'noticed';
+  counts[result]++;
+  console.log(`${result.padEnd(8)}  ${name}  <- ${found ?? JSON.stringify(by)}`);
 }
-console.log(`${passed} passed, ${missed} failed`);
-process.exitCode = missed === 0 ? 0 : 1;
+console.log(`assertions have noticed ${counts.asserted} of ${chosen.length} faults`);
+console.log(`${counts.asserted + counts.noticed} passed, ${counts.MISSED} failed`);
+process.exitCode = counts.MISSED === 0 ? 0 : 1;

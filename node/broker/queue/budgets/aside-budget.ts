@@ -7,6 +7,7 @@
  * One stuck queue can fill the first part. Each further queue may take only a fraction of the free reserve, which
  * leaves room for the others.
  */
+import { invariant, isChecking } from '../../../../proto/base/invariant.ts';
 
 /** Heap memory of a blocked message without its content. A delayed one needs less, unless it has a group of its own. */
 const MESSAGE_BYTES = 400;
@@ -79,6 +80,7 @@ export class AsideBudget {
 
   release(count: number): void {
     this.count -= count;
+    if (isChecking) invariant(this.count >= 0, 'a queue releases only what it has acquired');
     if (this.count >= this.resumeBelow) return;
     for (const { queue } of this.waiters) queue.wake();
     this.waiters.clear();

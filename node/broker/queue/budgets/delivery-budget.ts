@@ -5,6 +5,7 @@
  * The more deliveries are unsettled, the fewer one holder may have. So the holders that acknowledge go on, while those
  * that caused the shortage wait.
  */
+import { invariant, isChecking } from '../../../../proto/base/invariant.ts';
 
 /** What RabbitMQ gives a consumer of a quorum queue that has no prefetch. */
 export const IMPLICIT_PREFETCH = 2000;
@@ -58,6 +59,7 @@ export class DeliveryBudget {
   /** Hot path. */
   release(count: number): void {
     this.count -= count;
+    if (isChecking) invariant(this.count >= 0, 'a queue releases only what it has acquired');
     if (this.count >= this.resumeBelow) return;
     const waiters = [...this.waiters];
     this.waiters.clear();

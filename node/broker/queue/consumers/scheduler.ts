@@ -8,6 +8,7 @@
  * Each priority has a ring of consumers. As in RabbitMQ, a blocked consumer leaves the ring only when its turn comes,
  * and joins at the end when it is free again. Blocked consumers therefore cost nothing per message.
  */
+import { invariant } from '../../../../proto/base/invariant.ts';
 import { LazyMap } from '../../../../proto/base/lazy-map.ts';
 import type { ConsumerSink, CreditQuestion, SubscribeRequest } from '../queue.ts';
 
@@ -253,6 +254,22 @@ export class Scheduler {
     this.freeCount += isFree ? 1 : -1;
     if (isFree && consumer.next === null) this.levelOf(consumer.request.priority).add(consumer);
     return isFree;
+  }
+
+  /** Checks, in tests, that no consumer is forgotten or served beyond its limits. */
+  recount(): void {
+    let freeCount = 0;
+    for (const consumer of this.consumers.values()) {
+      const isFree = consumer.canTake && this.isActive(consumer);
+      invariant(consumer.isFree === isFree, 'a consumer is free if its prefetch, credit and flow allow it');
+      invariant(!isFree || consumer.next !== null, 'a free consumer gets its turn');
+      if (isFree) freeCount++;
+    }
+    invariant(freeCount === this.freeCount, 'the number of free consumers is exact');
+    invariant(
+      this.isSingleActive && this.count > 0 ? this.active !== null : this.active === null,
+      'one consumer is active',
+    );
   }
 
   private activate(next: QueueConsumer | null): void {

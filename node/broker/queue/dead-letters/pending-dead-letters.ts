@@ -7,6 +7,7 @@
  * The number in flight is limited. Messages that clients reject wait here for room; expiry and length limits check
  * `isFull` first. Dead letters are published in the order of their deaths, also if some must be read from disk.
  */
+import { invariant } from '../../../../proto/base/invariant.ts';
 import { LazyMap } from '../../../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../../../proto/base/ring-queue.ts';
 import { type QueuedMessage, StoreState } from '../../../../proto/entry/queued-message.ts';
@@ -217,6 +218,20 @@ export class PendingDeadLetters implements DeadLetterSink {
     if (!wasFull || !this.isWitnessed) return;
     if (this.flow?.isOpen === false) this.flow.waitForRoom(this);
     else if (this.hasRoomInFlight) this.owner.onRoomForDeadLetters();
+  }
+
+  /** Checks the sums, in tests. */
+  recount(): void {
+    const { waiting, awaitingCommit, begunCount } = this;
+    const unpublishedCount = this.unpublished?.length ?? 0;
+    const unbegunCount = awaitingCommit.length + waiting.length;
+    invariant(unbegunCount + begunCount <= this.owner.inTransit.count, 'a dead letter stays in its queue');
+    invariant(this.reasons.size === unbegunCount + unpublishedCount, 'each unpublished dead letter has its reason');
+    invariant(
+      begunCount >= unpublishedCount && (begunCount > 0 || this.begunBytes === 0),
+      'the dead letters in flight add up',
+    );
+    invariant(waiting.length > 0 || this.waitingBytes === 0, 'only waiting dead letters count as such');
   }
 
   /** Forgets all messages. The owner must also clear `inTransit`, so that later confirms are ignored. */

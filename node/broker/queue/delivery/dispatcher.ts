@@ -5,7 +5,8 @@
  * The throttle decides when, the scheduler chooses the consumer, and Contents chooses
  * the message. This is the hot path of consuming: it allocates nothing per delivery.
  */
-import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
+import { invariant, isChecking } from '../../../../proto/base/invariant.ts';
+import { type QueuedMessage, StoreState } from '../../../../proto/entry/queued-message.ts';
 import { Refusal } from '../../base/refusal.ts';
 import type { QueueCounters } from '../../meters/queue-counters.ts';
 import type { BudgetWaiter } from '../budgets/delivery-budget.ts';
@@ -15,6 +16,7 @@ import type { Waiters } from '../consumers/waiters.ts';
 import type { Contents } from '../contents/contents.ts';
 import type { QueueContext } from '../context.ts';
 import type { QueueTimers } from '../lifecycle/timers.ts';
+import { isUncommitted } from '../publishes/ready-after-commit.ts';
 import type { HolderId, Queue, QueueReplySink, ReleaseCause } from '../queue.ts';
 import type { CountedReturns, ReleasedMessages } from '../requeue/released-messages.ts';
 import { hasRetriesOrGroups } from '../settings/work-settings.ts';
@@ -120,6 +122,7 @@ export class Dispatcher implements BudgetWaiter {
       sink.onQueueReply(this.queue, token, { type: 'empty' });
       return true;
     }
+    if (isChecking) this.checkDelivery(item, null);
     const { epoch, position, isRedelivered } = item;
     const message = item.message!;
     const deliveryCount = this.contents.countsReturns ? item.deliveryCount : 0;
@@ -238,6 +241,7 @@ export class Dispatcher implements BudgetWaiter {
   }
 
   private deliver(consumer: QueueConsumer, item: QueuedMessage): void {
+    if (isChecking) this.checkDelivery(item, consumer);
     const { epoch, position, isRedelivered } = item;
     const message = item.message!;
     const deliveryCount = this.contents.countsReturns ? item.deliveryCount : 0;
@@ -257,6 +261,28 @@ export class Dispatcher implements BudgetWaiter {
       this.scheduler.onDelivered(consumer);
       consumer.sink.onDelivery(holder, epoch, position, message, isRedelivered, deliveryCount, item.failedCount);
     }
+  }
+
+  /** @param consumer null for basic.get */
+  private checkDelivery(item: QueuedMessage, consumer: QueueConsumer | null): void {
+    const { deliveryBound } = this.context;
+    const { typeRules, settings, timeMs } = this.contents;
+    invariant(!this.queue.isOpening, 'a new leader collects the claims before it delivers (rule 36)');
+    invariant(item.storeState !== StoreState.settled, 'a settled message is not delivered');
+    invariant(item.dueAtMs <= timeMs, 'a retry is not delivered before it is due');
+    if (consumer !== null) {
+      invariant(consumer.unsettledCount < consumer.prefetchMax, 'a consumer gets no more than its prefetch');
+      invariant(consumer.credit === null || consumer.credit > 0, 'a consumer gets no more than its credit (rule 47)');
+      invariant(consumer.isOpen && this.scheduler.isActive(consumer), 'a paused or waiting consumer gets nothing');
+    }
+    if (deliveryBound === undefined) return;
+    const { position, lane, epoch } = item;
+    const needsCommit = typeRules.waitsForCommit || (settings.groups !== null && item.isPersistent);
+    invariant(!needsCommit || !isUncommitted(item), 'this queue delivers only committed messages (rules 8 and 51)');
+    invariant(position < deliveryBound.below(lane), 'only messages below the bound are delivered (rule 36)');
+    invariant(!deliveryBound.isHandingOver, 'a leader that hands over delivers nothing (rule 60)');
+    const mayBeSecond = epoch < this.queue.definition.epoch && position < deliveryBound.inherited.below(lane);
+    invariant(!mayBeSecond || item.isRedelivered, 'a message below the inherited bound is marked (rule 36)');
   }
 
   hold(holder: Holder, item: QueuedMessage, isAutoAck: boolean): void {

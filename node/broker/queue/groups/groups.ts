@@ -8,6 +8,7 @@
  *
  * Source: replication rules 51 and 52.
  */
+import { invariant } from '../../../../proto/base/invariant.ts';
 import { RingQueue } from '../../../../proto/base/ring-queue.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
@@ -316,6 +317,18 @@ export class Groups implements LogBarrier {
     this.ended = [];
     this.allowsDelay = allowsDelay;
     this.contents.log.barrier(this, this.lastToken, allowsDelay);
+  }
+
+  /** Checks, in tests, that a slot is taken by a message or by an uncommitted settle (rule 51). */
+  recount(): void {
+    const counts = new Map<Group, number>();
+    for (const group of [...this.slots.values(), ...this.ended, ...[...this.committing.values()].flat()]) {
+      invariant(this.byHash.get(group.hash) === group, 'a key has one group (rule 51)');
+      counts.set(group, (counts.get(group) ?? 0) + 1);
+    }
+    for (const group of this.byHash.values()) {
+      invariant(group.takenCount === (counts.get(group) ?? 0), 'the slots of a group add up (rule 51)');
+    }
   }
 
   /** Cold path. */

@@ -450,6 +450,22 @@ export class ReadyLane {
     this.totals.memoryBytes -= item.message.memoryBytes;
   }
 
+  /** Checks the order and the sums of head and tail, in tests. Returns the messages that are not in the gap. */
+  recount(): QueuedMessage[] {
+    const { gap } = this;
+    const head = listFrom(this.head, 0, Infinity);
+    const tail = listFrom(this.tail, 0, Infinity);
+    const bytesOf = (items: QueuedMessage[]): number => items.reduce((sum, item) => sum + item.message!.memoryBytes, 0);
+    invariant(bytesOf(head) === this.headBytes && bytesOf(tail) === this.tailBytes, 'the sums of a lane are exact');
+    invariant(bytesOf(tail.slice(0, this.leavingCount)) === this.leavingBytes, 'the sum that leaves memory is exact');
+    const isGapBetween = (head.at(-1)?.position ?? -1) < gap.first && gap.last < (tail[0]?.position ?? Infinity);
+    invariant(gap.count === 0 || isGapBetween, 'the gap is between head and tail');
+    const items = head.concat(tail);
+    const isInOrder = items.every((item, i) => i === 0 || items[i - 1]!.position < item.position);
+    invariant(isInOrder, 'a lane is in order of position (rule 36)');
+    return items.concat(...this.requeued.values());
+  }
+
   // For the Browser
 
   /** Returns the first messages at or after `from`, without those of the gap. Requeued ones may have no content. */

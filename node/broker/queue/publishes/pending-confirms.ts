@@ -5,10 +5,12 @@
  * Queues without replicas have this list too. Unlike `ReadyAfterCommit`, it says nothing about delivery: a message here
  * may be in its lane, or with a consumer.
  */
+import { invariant, isChecking } from '../../../../proto/base/invariant.ts';
 import { RingQueue } from '../../../../proto/base/ring-queue.ts';
 import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
 import type { QueueCounters } from '../../meters/queue-counters.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../queue.ts';
+import { isUncommitted } from './ready-after-commit.ts';
 
 export class PendingConfirms {
   private readonly queue: Queue;
@@ -45,6 +47,7 @@ export class PendingConfirms {
       const item = this.items.peek();
       if (item === null || item.position > position) return;
       this.items.shift();
+      if (isChecking) invariant(!isUncommitted(item), 'a confirmed message is stored (rule 8)');
       this.answer(item, PublishOutcome.accepted);
     }
   }

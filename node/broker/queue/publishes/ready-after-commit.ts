@@ -7,6 +7,7 @@
  */
 import { RingQueue } from '../../../../proto/base/ring-queue.ts';
 import { type QueuedMessage, StoreState } from '../../../../proto/entry/queued-message.ts';
+import { listFrom } from '../collections/ordered-ring.ts';
 
 export class ReadyAfterCommit {
   private readonly items = new RingQueue<QueuedMessage>();
@@ -25,6 +26,10 @@ export class ReadyAfterCommit {
 
   peek(): QueuedMessage | null {
     return this.items.peek();
+  }
+
+  values(): QueuedMessage[] {
+    return listFrom(this.items, 0, Infinity);
   }
 
   push(item: QueuedMessage): void {

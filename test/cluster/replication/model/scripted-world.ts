@@ -2,8 +2,10 @@
  * A world for scripted tests: nothing in it is random. Each script runs twice: with all rules, and without
  * the rule that it is about. The second run must fail.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { InvariantViolation } from '../../../../proto/base/invariant.ts';
 import { checkAtRest } from './checks.ts';
 import type { ModelNode } from './node.ts';
 import type { WorldOptions } from './options.ts';
@@ -109,7 +111,7 @@ export function story(title: string, rule: RuleName, tell: (broken: RuleName | n
     tell(null);
     assert.throws(
       () => tell(rule),
-      (error) => error instanceof Violation || error instanceof assert.AssertionError,
+      (error) => [Violation, InvariantViolation, assert.AssertionError].some((type) => error instanceof type),
     );
   });
 }
