@@ -133,6 +133,6 @@ export class LocalCopies {
       this.copies.set(queue.id, copy);
       shareTails(this.copies, this.options.tailBytesMax);
     }
-    copy.take(queue, index);
+    copy.onRoster(queue, index);
   }
 }

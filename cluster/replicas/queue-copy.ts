@@ -2,7 +2,7 @@
  * This node's replica of one queue, with its role in the current epoch: leader or follower. While the queue has no
  * leader, the replica is a follower that sends no join.
  *
- *   roster applied -> take(queue) -> LeaderLog | FollowerLog of that epoch, on the same Replica
+ *   roster applied -> onRoster(queue) -> LeaderLog | FollowerLog of that epoch, on the same Replica
  *
  * The broker is told about a leadership when all operations of former epochs are committed.
  * `cluster/replication` makes all decisions.
@@ -47,7 +47,7 @@ export interface CopyHost extends LeaderNode {
    * Returns whether that node will not answer: its link broke since this node started, its disk is stalled,
    * or the cluster considers it dead.
    */
-  isAway(nodeId: string): boolean;
+  isUnresponsive(nodeId: string): boolean;
   isLeaseHeld(): boolean;
   propose(copy: QueueCopy, change: InSyncChange): void;
   /** Requests a call of `join` when there is a link to the leader. */
@@ -139,7 +139,7 @@ export class QueueCopy implements LeaderOutput {
   }
 
   /** Applies a change of the roster or of its nodes. */
-  take(queue: ReplicatedDefinition, changedAt: number): void {
+  onRoster(queue: ReplicatedDefinition, changedAt: number): void {
     this.queue = queue;
     this.changedAt = changedAt;
     const isLeader = queue.leader === this.host.nodeId;
@@ -163,7 +163,7 @@ export class QueueCopy implements LeaderOutput {
     this.leader = new LeaderLog(host, replica, role, this, nowMs);
     this.advancedAtMs = nowMs;
     for (const { nodeId } of queue.replication.replicas) {
-      if (nodeId !== host.nodeId && host.isAway(nodeId)) this.leader.onLinkDown(nodeId);
+      if (nodeId !== host.nodeId && host.isUnresponsive(nodeId)) this.leader.onLinkDown(nodeId);
     }
   }
 

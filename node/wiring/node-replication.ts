@@ -102,7 +102,7 @@ export class NodeReplication {
       const vacant = this.driver.promotions.late(options.clock.monotonicMs());
       replicaWarnings.show(vacant, this.driver.disputes.list());
       replicaWarnings.showDamaged(this.driver.damaged.list().map(({ queue }) => queue));
-      replicaWarnings.showSingle(this.driver.ledAlone());
+      replicaWarnings.showSingle(this.driver.ledWithoutMembers());
       replicaWarnings.showBlocked(this.driver.blockedJoins.list(options.clock.monotonicMs()));
     });
   }

@@ -44,7 +44,7 @@ class OneCopy {
       0,
     );
     this.copy = new QueueCopy(this.host(), replica, queue, 1, 1);
-    this.copy.take(queue, 1);
+    this.copy.onRoster(queue, 1);
     this.commit();
     const store = { open: (_id: number, _epoch: number, to: QueueLogListener) => this.log.open(to), unwrittenBytes: 0 };
     this.bench.queue = createQueue(definition, null, { ...this.bench.context, store, positions: this.log });
@@ -196,7 +196,7 @@ test('deferred messages are stored when the queue gets a replica, and when the l
   const changes = [
     (queue: OneCopy): void => {
       queue.nodeIds = ['a', 'b'];
-      queue.copy.take(queue.copy.queue, 2);
+      queue.copy.onRoster(queue.copy.queue, 2);
     },
     (queue: OneCopy): void => queue.copy.endRole(),
   ];
@@ -315,7 +315,7 @@ test('a new follower cannot join before the confirmed transient messages are com
   const queue = withTransient(5);
   queue.settle([1, 2, 3]);
   queue.nodeIds = ['a', 'b'];
-  queue.copy.take(queue.copy.queue, 2);
+  queue.copy.onRoster(queue.copy.queue, 2);
   assert.ok(queue.copy.replica.tail.first > 5);
   assert.equal(queue.publishTransient(), false);
   queue.commit();

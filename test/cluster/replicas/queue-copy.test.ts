@@ -38,7 +38,7 @@ function leading(
       metadataIndex: 1,
     }),
     health: { severityOf: () => 0 },
-    isAway: () => true,
+    isUnresponsive: () => true,
     isLeaseHeld,
     scheduler: { wake: () => {}, delay: () => {}, piggyback: () => {} },
   } as unknown as CopyHost;
@@ -58,7 +58,7 @@ function leading(
   };
   const definition = queue({ id: 7, leader: 'a', epoch: 2, type });
   const copy = new QueueCopy(host, replica, { ...definition, replication } as ReplicatedDefinition, 1, 1);
-  copy.take(copy.queue, 1);
+  copy.onRoster(copy.queue, 1);
   return { copy, log: log! };
 }
 
