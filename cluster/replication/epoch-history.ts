@@ -35,7 +35,7 @@ export class EpochHistory {
     const last = this.lastEpoch;
     if (epoch === last) return;
     invariant(epoch > last, 'epochs of a log rise');
-    this.starts.push({ epoch, first: position });
+    this.starts = this.starts.concat({ epoch, first: position });
   }
 
   /** Returns the epoch of a position at or below the end of the log. 0 if it is older than the history. */

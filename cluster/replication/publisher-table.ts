@@ -10,7 +10,9 @@
  * Idempotency keys are rows of this table too. They have their own limits, so that they never displace a publisher.
  * So are the rows of the queue's bound (see bound.ts), which are never displaced.
  */
+
 import { invariant } from '../../proto/base/invariant.ts';
+import { LazyMap } from '../../proto/base/lazy-map.ts';
 import { RingQueue } from '../../proto/base/ring-queue.ts';
 import { pushed } from '../../proto/base/short-lists.ts';
 import { BOUND_ID_MIN, KEYED_ID_MIN } from '../../proto/entry/message.ts';
@@ -66,7 +68,7 @@ class Change {
 const MISSING = new Entry(-1, -1);
 
 export class PublisherTable implements KeyRemoval {
-  private entries = new Map<number, Entry>();
+  private readonly entries = new LazyMap<number, Entry>();
   /** The idempotency keys. Null while there are none. */
   private keys: RecentKeys | null = null;
   /** Position of the operation that is adding a key. */
@@ -223,7 +225,8 @@ export class PublisherTable implements KeyRemoval {
   replace(rows: readonly PublisherRow[]): void {
     const publishers = rows.filter(({ publisherId }) => publisherId < KEYED_ID_MIN);
     invariant(publishers.length <= PUBLISHERS_MAX, 'a table of publishers is bounded');
-    this.entries = new Map(publishers.map((row) => [row.publisherId, new Entry(row.sequence, row.position)]));
+    this.entries.clear();
+    for (const row of publishers) this.entries.set(row.publisherId, new Entry(row.sequence, row.position));
     this.setKeys(rows.filter(({ publisherId }) => publisherId >= KEYED_ID_MIN));
     this.changes.clear();
   }

@@ -23,6 +23,9 @@ const POPPED_RANGES_MAX = 16;
 /** Arguments of one call that certainly fit on the stack. */
 const ARGUMENTS_MAX = 8192;
 
+/** The page of all lists that never had a range. It is never written. */
+const NO_RANGES: number[] = [];
+
 interface Paged {
   readonly pages: number[][];
   readonly starts: number[];
@@ -33,7 +36,7 @@ interface Paged {
 
 export class RangeList {
   private count = 0;
-  private page: number[] = [];
+  private page = NO_RANGES;
   private pageIndex = 0;
   private pageStart = 0;
   /** Null while there is one page. None of the pages is empty. */
@@ -151,7 +154,8 @@ export class RangeList {
   protected insert(index: number, first: number, last: number): void {
     const at = this.seek(index);
     const { page } = this;
-    if (at === page.length) page.push(Math.trunc(first), Math.trunc(last));
+    if (page === NO_RANGES) this.page = [Math.trunc(first), Math.trunc(last)];
+    else if (at === page.length) page.push(Math.trunc(first), Math.trunc(last));
     else page.splice(at, 0, Math.trunc(first), Math.trunc(last));
     this.counted(1);
     if (page.length <= 2 * PAGE_RANGES_MAX) return;

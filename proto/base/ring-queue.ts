@@ -10,7 +10,7 @@
  * when the queue becomes empty after having been large. The first slots are allocated with the first push: a
  * channel and its queue have nine of these queues, and most are never used.
  */
-const SLOTS_MIN = 16;
+const SLOTS_MIN = 2;
 const SLOTS_KEPT_WHEN_EMPTY = 1024;
 /**
  * Shared by all new queues and never written: the mask says that there is no room. It has the same element

@@ -7,12 +7,13 @@
  *
  * It behaves like a Map, including the order of iteration.
  */
+import { LazyMap } from './lazy-map.ts';
 
 /** Maximum length of the run. It limits the time that one call needs to move the run into the Map. */
 export const RUN_LENGTH_MAX = 1024;
 
 export class RunMap {
-  private readonly older = new Map<number, number>();
+  private readonly older = new LazyMap<number, number>();
   private first = 0;
   /** Exclusive. */
   private end = 0;

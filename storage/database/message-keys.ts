@@ -17,7 +17,6 @@
  *                                          that wrote them
  *   v, y, z | ...                          large records and parts of backlogs: see spool-rows
  */
-import { copyBytes } from '../../proto/base/copy-bytes.ts';
 import { readU48BE, writeU48BE } from '../../proto/base/integers.ts';
 import { DamageError } from './key-value.ts';
 
@@ -47,61 +46,75 @@ export type Prefix = (typeof Prefix)[keyof typeof Prefix];
 export const QUEUE_KEY_BYTES = 7;
 export const POSITION_MAX = 2 ** 48 - 1;
 
-/** The keys of one kind in one lane. Their common beginning is stored once, and copied into every key. */
-export class KeySpace {
-  readonly head: Buffer;
+/** The generation of a `KeySpace` whose keys have none. */
+const PERSISTENT = -1;
 
-  private constructor(head: Buffer) {
-    this.head = head;
+/** The keys of one kind in one lane. It keeps the numbers of their common beginning, because a buffer is much larger. */
+export class KeySpace {
+  private readonly prefix: Prefix;
+  private readonly generation: number;
+  private readonly queueId: number;
+  private readonly lane: number;
+  private readonly chain: number;
+
+  private constructor(prefix: Prefix, generation: number, queueId: number, lane: number, chain: number) {
+    this.prefix = prefix;
+    this.generation = generation;
+    this.queueId = queueId;
+    this.lane = lane;
+    this.chain = chain;
   }
 
   static persistent(prefix: Prefix, queueId: number, lane: number): KeySpace {
-    const head = Buffer.alloc(8);
-    head[0] = prefix;
-    head.writeUIntBE(queueId, 1, 6);
-    head[7] = lane;
-    return new KeySpace(head);
+    return new KeySpace(prefix, PERSISTENT, queueId, lane, 0);
   }
 
   static transient(prefix: Prefix, generation: number, queueId: number, lane: number, chain: number): KeySpace {
-    const head = Buffer.alloc(14);
-    transientHead(prefix, generation, queueId).copy(head);
-    head[11] = lane;
-    head.writeUInt16BE(chain, 12);
-    return new KeySpace(head);
+    return new KeySpace(prefix, generation, queueId, lane, chain);
+  }
+
+  /** The length of the common beginning. */
+  get headBytes(): number {
+    return this.generation === PERSISTENT ? 8 : 14;
   }
 
   /** Returns the keys of another kind in the same lane. */
   withPrefix(prefix: Prefix): KeySpace {
-    const head = Buffer.from(this.head);
-    head[0] = prefix;
-    return new KeySpace(head);
+    return new KeySpace(prefix, this.generation, this.queueId, this.lane, this.chain);
   }
 
   /** Returns the key of the record that begins at `position`. */
   key(position: number): Buffer {
-    const length = this.head.length;
-    const key = Buffer.allocUnsafe(length + 6);
-    writeU48BE(key, copyBytes(key, 0, this.head, 0, length), position);
+    const key = this.begin(6);
+    writeU48BE(key, this.headBytes, position);
     return key;
   }
 
   partKey(position: number, part: number): Buffer {
-    const length = this.head.length;
-    const key = Buffer.allocUnsafe(length + 8);
-    this.head.copy(key);
-    key.writeUIntBE(position, length, 6);
-    key.writeUInt16BE(part, length + 6);
+    const key = this.begin(8);
+    key.writeUInt16BE(part, key.writeUIntBE(position, this.headBytes, 6));
     return key;
   }
 
   /** Returns a key that is greater than every key of this space. */
   end(): Buffer {
-    return keysEnd(this.head);
+    return keysEnd(this.begin(0));
   }
 
   position(key: Buffer): number {
-    return key.readUIntBE(this.head.length, 6);
+    return key.readUIntBE(this.headBytes, 6);
+  }
+
+  /** Returns the common beginning, followed by `moreBytes` that the caller must write. */
+  private begin(moreBytes: number): Buffer {
+    const key = Buffer.allocUnsafe(this.headBytes + moreBytes);
+    key[0] = this.prefix;
+    if (this.generation === PERSISTENT) key[writeU48BE(key, 1, this.queueId)] = this.lane;
+    else {
+      key[writeU48BE(key, key.writeUInt32BE(this.generation, 1), this.queueId)] = this.lane;
+      key.writeUInt16BE(this.chain, 12);
+    }
+    return key;
   }
 }
 

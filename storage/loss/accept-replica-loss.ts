@@ -10,7 +10,7 @@ import type { PositionSet } from '../../proto/base/position-set.ts';
 import { isSealed } from '../database/checksum.ts';
 import type { DamagePolicy } from '../database/damage.ts';
 import { type KeyValueDatabase, WriteBatch } from '../database/key-value.ts';
-import { KeySpace, keysEnd, Prefix, queueIdOf } from '../database/message-keys.ts';
+import { KeySpace, Prefix, queueIdOf } from '../database/message-keys.ts';
 import { readAll } from '../database/read-all.ts';
 import { writeNow } from '../database/write-now.ts';
 import { RangePages } from '../messages/range-pages.ts';
@@ -67,7 +67,7 @@ export async function putHoles(
   if (lost.isEmpty) return;
   const keys = KeySpace.persistent(Prefix.replicaRanges, queueId, RangeKind.lossy);
   const holes = new RangePages();
-  await readPages(await readAll(kv, keys.key(0), keysEnd(keys.head)), RangeKind.lossy, holes);
+  await readPages(await readAll(kv, keys.key(0), keys.end()), RangeKind.lossy, holes);
   holes.addAll(lost);
   putPages(batch, Prefix.replicaRanges, queueId, RangeKind.lossy, holes, true);
 }

@@ -141,7 +141,7 @@ export class ChainReader {
     if (this.chain.roughs.some(({ first, last }) => first <= before && last > this.known)) return;
     const where = key === null ? 'at its end' : `before record ${key.toString('hex')}`;
     throw new DamageError(
-      `stored messages between positions ${this.known + 1} and ${before} are missing (lane ${this.chain.lane}, ${where}, keys ${this.chain.records.head.toString('hex')}...)`,
+      `stored messages between positions ${this.known + 1} and ${before} are missing (lane ${this.chain.lane}, ${where}, keys ${this.chain.records.key(0).toString('hex', 0, this.chain.records.headBytes)}...)`,
     );
   }
 
@@ -228,7 +228,7 @@ export class ChainReader {
  */
 export function openRecord(chain: Chain, pair: KeyValue): RecordReader {
   if (!isSealed(pair.key, pair.value)) throw damagedRecord(pair.key, 'wrong checksum');
-  if (pair.key.length !== chain.records.head.length + 6) throw damagedRecord(pair.key, 'its key has the wrong length');
+  if (pair.key.length !== chain.records.headBytes + 6) throw damagedRecord(pair.key, 'its key has the wrong length');
   const reader = new RecordReader(pair.value);
   if (reader.count === 0) throw damagedRecord(pair.key, 'it contains no messages');
   return reader;

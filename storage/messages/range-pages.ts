@@ -8,15 +8,16 @@
  *
  * The pages have the same format as those that readPage of queue-record reads.
  */
+import { LazySet } from '../../proto/base/lazy-map.ts';
 import { PositionSet } from '../../proto/base/position-set.ts';
 import { VALUE_HEADER_BYTES } from '../database/checksum.ts';
 import { VarintReader, type VarintWriter } from '../database/varint.ts';
 import { PAGE_POSITIONS } from './settled-set.ts';
 
 export class RangePages extends PositionSet {
-  readonly changedPages = new Set<number>();
+  readonly changedPages = new LazySet<number>();
   /** Pages that are on disk. The caller that writes them updates this set. */
-  readonly storedPages = new Set<number>();
+  readonly storedPages = new LazySet<number>();
 
   protected override changed(first: number): void {
     this.changedPages.add(Math.floor(first / PAGE_POSITIONS));

@@ -7,6 +7,7 @@
  *
  * All chains of a store share one limit. A chain that exceeds it forgets its oldest records.
  */
+import { shortList } from '../../proto/base/short-lists.ts';
 import type { ChainEntry } from './chain-entry.ts';
 
 /** Maximum memory of all chains together: 131,072 records with one message each, or a million messages in full ones. */
@@ -37,7 +38,7 @@ const REMOVED: RecentRecord = { key: -1, messages: [], live: 0 };
 
 export class RecentRecords {
   private readonly budget: RecentBudget;
-  private records: RecentRecord[] = [];
+  private records = shortList<RecentRecord>();
   /** Index of the oldest record; those before it were removed. */
   private start = 0;
   /** The removed records that still have a place in the array. */
@@ -85,8 +86,9 @@ export class RecentRecords {
     this.budget.bytes -= bytesOf(removed);
     while (this.start < this.records.length && this.records[this.start]!.live === 0)
       this.records[this.start++] = REMOVED;
-    if (++this.removedCount < 64 || this.removedCount * 2 < this.records.length) return;
-    this.records = this.records.filter(({ live }) => live > 0);
+    if (this.start === this.records.length) while (this.records.length > 0) this.records.pop();
+    else if (++this.removedCount < 64 || this.removedCount * 2 < this.records.length) return;
+    else this.records = this.records.filter(({ live }) => live > 0);
     this.start = this.removedCount = 0;
   }
 

@@ -7,6 +7,7 @@
  *
  * A head before data format 10 ends before these lists.
  */
+import { shortList } from '../../proto/base/short-lists.ts';
 import { KEYED_ID_MIN } from '../../proto/entry/message.ts';
 import { Operation, OperationKind, type PublisherRow } from '../../proto/entry/operation.ts';
 import type { VarintReader, VarintWriter } from '../database/varint.ts';
@@ -21,8 +22,8 @@ const PUBLISHERS_MAX = 7;
 
 export class HeadRows {
   /** In the order of their positions. */
-  readonly settles: Operation[] = [];
-  readonly publishers: PublisherRow[] = [];
+  readonly settles = shortList<Operation>();
+  readonly publishers = shortList<PublisherRow>();
   /** True if a publisher has found no room. */
   private isCrowded = false;
 

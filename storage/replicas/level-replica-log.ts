@@ -12,6 +12,7 @@
 import { ownBytes } from '../../proto/base/copy-bytes.ts';
 import { invariant } from '../../proto/base/invariant.ts';
 import { PositionSet } from '../../proto/base/position-set.ts';
+import { shortList } from '../../proto/base/short-lists.ts';
 import {
   type EpochStart,
   isBoundId,
@@ -60,7 +61,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog, TiedS
   tie: Tie | null = null;
   private readonly store: LogStore;
   private readonly listener: ReplicaLogListener;
-  private readonly chains: ReplicaChain[];
+  private readonly chains = shortList<ReplicaChain>();
   private readonly headKey: Buffer;
   private readonly stateKey: Buffer;
   private last: number;
@@ -110,7 +111,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog, TiedS
     this.queueId = queueId;
     this.listener = listener;
     this.recovered = recovered;
-    this.chains = [...start.chains];
+    this.chains.push(...start.chains);
     this.headKey = ownBytes(persistentHead(Prefix.replica, queueId));
     this.stateKey = ownBytes(queueKey(queueId));
     this.last = recovered.last;
@@ -202,7 +203,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog, TiedS
     invariant(position === this.last + 1, 'operations are appended in order');
     this.last = position;
     const before = this.history[this.history.length - 1];
-    if (before === undefined || before.epoch !== epoch) this.history.push({ epoch, first: position });
+    if (before === undefined || before.epoch !== epoch) this.history = this.history.concat({ epoch, first: position });
     if (kind === OperationKind.publish) {
       this.chainOf(laneOf(operation.entry), isPersistent).add(this.taken(position, epoch, operation.entry));
       if (!isPersistent) this.lossy.add(position, position);

@@ -32,13 +32,15 @@ export interface ReplicaStart {
   readonly isAdopted: boolean;
 }
 
+const NONE: readonly never[] = [];
+
 export function emptyStart(): ReplicaStart {
   const recovered = {
     last: -1,
-    history: [],
+    history: NONE,
     watermark: -1,
-    operations: [],
-    publishers: [],
+    operations: NONE,
+    publishers: NONE,
     holes: new PositionSet(),
     sync: null,
   };

@@ -28,7 +28,7 @@ export function writeState(
     if (!chain.isPersistent) continue;
     choosePaging(batch, queueId, chain, ranges);
     if (chain.isPaged) putPages(batch, Prefix.settled, queueId, chain.lane, chain.settled, true);
-    else if (chain.settled.changedPages.size > 1) chain.settled.changedPages.clear(); // `clear` allocates
+    else chain.settled.changedPages.clear();
     putPages(batch, Prefix.uncollected, queueId, chain.lane, chain.uncollected, true);
   }
   writeQueueState(writer, last + 1, history.at(-1)?.epoch ?? 0, all.map(writtenLane));

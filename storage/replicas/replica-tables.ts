@@ -5,6 +5,7 @@
  * Calls only record changes, and `writeRows` adds them to a batch. After a commit without a sync, the next
  * synced commit writes the same operations, publishers and pages again.
  */
+import { LazyMap, LazySet } from '../../proto/base/lazy-map.ts';
 import { KEYED_ID_MIN } from '../../proto/entry/message.ts';
 import type { Operation, PublisherRow } from '../../proto/entry/operation.ts';
 import type { WriteBatch } from '../database/key-value.ts';
@@ -28,10 +29,10 @@ export class ReplicaTables {
   readonly wanted: RangePages;
   /** Null until a message is requeued. */
   returns: StoredReturns | null;
-  readonly publisherIds = new Set<number>();
-  private readonly changedRows = new Map<number, PublisherRow | null>();
+  readonly publisherIds = new LazySet<number>();
+  private readonly changedRows = new LazyMap<number, PublisherRow | null>();
   /** Publishers that were written without a sync. */
-  private readonly unsyncedRows = new Map<number, PublisherRow | null>();
+  private readonly unsyncedRows = new LazyMap<number, PublisherRow | null>();
   /** Positions of the operations that have a row, written or not, in rising order. */
   private operationsAt: number[];
   private goneOperations: number[] = [];

@@ -39,6 +39,26 @@ test('LazyMap and LazySet behave like Map and Set, also before the first entry a
   fc.assert(property);
 });
 
+test('an iteration that began with one entry sees later changes, as that of a Map does', () => {
+  const keys = fc.array(fc.record({ isAdded: fc.boolean(), key: fc.nat({ max: 5 }) }), { maxLength: 6 });
+  const property = fc.property(keys, (changes) => {
+    const [map, set, model] = [new LazyMap<number, number>(), new LazySet<number>(), new Set([-1])];
+    map.set(-1, 0);
+    set.add(-1);
+    const iterations = [map.keys(), set.values(), model.values()];
+    for (const iteration of iterations) assert.equal(iteration.next().value, -1);
+    for (const { isAdded, key } of changes) {
+      for (const each of [map, set, model]) if (!isAdded) each.delete(key - 1);
+      if (!isAdded) continue;
+      map.set(key, 0);
+      for (const each of [set, model]) each.add(key);
+    }
+    const [ofMap, ofSet, expected] = iterations.map((iteration) => [...iteration]);
+    assert.deepEqual([ofMap, ofSet], [expected, expected]);
+  });
+  fc.assert(property);
+});
+
 test('new instances share no entries', () => {
   const [map, otherMap] = [new LazyMap<number, string>(), new LazyMap<number, string>()];
   map.set(1, 'a');
