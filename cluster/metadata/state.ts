@@ -6,11 +6,13 @@
  * sent to the listeners, written to disk, and used to undo a refused batch. Pure: no clock, no I/O, no
  * randomness.
  */
+
 import { BatchParts } from './batch-parts.ts';
 import { type Change, groupKey, type MetadataTables, type TableName } from './definitions.ts';
 import { hasFeature, type Tables as ReadTables } from './features.ts';
 import { isInternalQueue } from './internal-queue.ts';
 import { keyOfRow, TABLE_NAMES } from './keys.ts';
+import { SharedParts } from './shared-parts.ts';
 import { Grouping, IndexedTable } from './table.ts';
 
 type Tables = { readonly [T in TableName]: IndexedTable<MetadataTables[T]> };
@@ -73,6 +75,7 @@ export class MetadataState {
     cluster: new IndexedTable([]),
   };
 
+  private readonly sharedParts = new SharedParts();
   /** Changes since the last call of `takeChanges`, in order. */
   private changes: Change[] = [];
   /** True while a batch can still be undone. Removed rows then keep their places. */
@@ -126,13 +129,20 @@ export class MetadataState {
   put<T extends TableName>(table: T, row: MetadataTables[T]): void {
     const key = keyOfRow(table, row);
     const before = this.tables[table].get(key);
+    const change = asChange(table, key, before, row);
+    this.share(change);
     this.tables[table].set(key, row, this.isUndecided);
-    this.changes.push(asChange(table, key, before, row));
+    this.changes.push(change);
   }
 
   /** Adds a row that was read from disk. Records no change, so it cannot be undone. @param key the row's own key */
   restore<T extends TableName>(table: T, key: string, row: MetadataTables[T]): void {
+    this.share(asChange(table, key, null, row));
     this.tables[table].set(key, row, false);
+  }
+
+  private share(change: Change): void {
+    if (change.table === 'queues' && change.after !== null) this.sharedParts.share(change.after, change.before);
   }
 
   remove<T extends TableName>(table: T, row: MetadataTables[T]): void {
