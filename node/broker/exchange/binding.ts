@@ -3,10 +3,12 @@
  *
  * Removal takes constant time: each binding stores its index in the bucket, and the last binding fills the gap.
  */
+
 import type { BindingDefinition } from '../../../cluster/metadata/definitions.ts';
 import { isQos0Member, sessionOfQueue } from '../../../cluster/metadata/subscription-queue.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
 import { LazySet } from '../../../proto/base/lazy-map.ts';
+import { shortList } from '../../../proto/base/short-lists.ts';
 import type { Address } from '../../../proto/entry/address.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
@@ -68,7 +70,7 @@ export class Binding {
 }
 
 export class Bucket {
-  readonly bindings: Binding[] = [];
+  readonly bindings = shortList<Binding>();
 
   get size(): number {
     return this.bindings.length;

@@ -15,7 +15,9 @@
  *
  * If the topic of an MQTT publisher or a matching filter has a dot, `mqtt/filters.ts` chooses among the bindings.
  */
+
 import { invariant } from '../../../proto/base/invariant.ts';
+import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import type { Binding } from './binding.ts';
 import { Bucket } from './binding.ts';
 import type { Matches } from './matches.ts';
@@ -31,7 +33,7 @@ const DOT = 46;
 class TrieNode {
   readonly parent: TrieNode | null;
   readonly word: number;
-  children: Map<number, TrieNode> | null = null;
+  children: LazyMap<number, TrieNode> | null = null;
   star: TrieNode | null = null;
   hash: TrieNode | null = null;
   bucket: Bucket | null = null;
@@ -172,7 +174,7 @@ export class TopicTrie {
     if (word === '*') return (node.star = new TrieNode(node, STAR));
     if (word === '#') return (node.hash = new TrieNode(node, HASH));
     const child = new TrieNode(node, this.words.acquire(word));
-    node.children ??= new Map();
+    node.children ??= new LazyMap();
     node.children.set(child.word, child);
     return child;
   }

@@ -10,8 +10,10 @@
  *
  * Source: docs/internals/replication.md, consumers; replication rules 22, 33 and 36.
  */
+
 import type { ReplicatedQueueLog } from '../../../cluster/replicas/replicated-queue-log.ts';
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
+import { LazyMap, LazySet } from '../../../proto/base/lazy-map.ts';
 import { PositionSet } from '../../../proto/base/position-set.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
@@ -69,11 +71,11 @@ export class Leadership implements DeadlineItem {
    */
   private readonly unheard: Map<string, NodeState>;
   /** Nodes whose repeated publishes may have originals that this queue has taken, but not written yet. */
-  private readonly unsure = new Set<string>();
+  private readonly unsure = new LazySet<string>();
   /** The latest claim of each holder. */
-  private readonly claims = new Map<HolderId, readonly HeldMessage[]>();
+  private readonly claims = new LazyMap<HolderId, readonly HeldMessage[]>();
   /** By holder and position: the delivery counts of the claimed messages that its client has returned. */
-  private readonly returned = new Map<HolderId, Map<number, number>>();
+  private readonly returned = new LazyMap<HolderId, Map<number, number>>();
   private claimCount = 0;
   /** Each call of `next` compares some claims. Null outside of that work. */
   private comparison: Iterator<void> | null = null;

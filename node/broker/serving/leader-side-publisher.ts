@@ -3,6 +3,7 @@
  *
  * Source: replication rules 20 and 22.
  */
+import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import { RunMap } from '../../../proto/base/run-map.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Carrier } from '../calls/carrier.ts';
@@ -34,7 +35,7 @@ export class LeaderSidePublisher implements PublishSink {
    */
   private readonly isKnownWhole: boolean;
   /** The outcomes of refused publishes, by sequence. If an answer is lost, the repeated publish must be refused too. */
-  private readonly refused = new Map<number, PublishOutcome>();
+  private readonly refused = new LazyMap<number, PublishOutcome>();
   private readonly node: PublishingNode;
   private isFlowOpen = true;
   /** The sequence of the running `publish` call until it is answered; otherwise 0. */

@@ -1,7 +1,9 @@
 /** Named locks for asynchronous work. Waiters get a lock in the order in which they asked for it. */
+import { LazyMap } from '../../../../proto/base/lazy-map.ts';
+
 export class Locks {
   /** Each promise resolves when the last waiter has released the lock. */
-  private readonly tails = new Map<string, Promise<void>>();
+  private readonly tails = new LazyMap<string, Promise<void>>();
 
   isHeld(key: string): boolean {
     return this.tails.has(key);

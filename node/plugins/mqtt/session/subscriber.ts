@@ -7,6 +7,7 @@ import type { Command } from '../../../../cluster/metadata/commands.ts';
 import { type QueueDefinition, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { bindingKey } from '../../../../cluster/metadata/keys.ts';
 import { sessionQueueName } from '../../../../cluster/metadata/mqtt/apply-session.ts';
+import { LazyMap, LazySet } from '../../../../proto/base/lazy-map.ts';
 import { whenDecided } from '../../../access/access.ts';
 import { Refusal } from '../../../broker/base/refusal.ts';
 import { filterOf } from '../../../broker/exchange/mqtt/filters.ts';
@@ -37,8 +38,8 @@ export class Subscriber {
   private readonly request: SessionRequest;
   private readonly client: SessionClient;
   /** By the name of the queue. */
-  private readonly sources = new Map<string, Promise<MessageSource>>();
-  private readonly ownQueues = new Set<Queue>();
+  private readonly sources = new LazyMap<string, Promise<MessageSource>>();
+  private readonly ownQueues = new LazySet<Queue>();
   private readonly locks = new Locks();
   private isClosed = false;
 

@@ -5,7 +5,9 @@
  * A message that matches subscriptions with QoS 0 and with a higher QoS is in both queues of the session. The copy in
  * the QoS 0 queue is discarded. Keys decide this, because AMQP publishers and older nodes route by keys.
  */
+
 import type { SessionQueueKind } from '../../../../cluster/metadata/mqtt/apply-session.ts';
+import { LazyMap, LazySet } from '../../../../proto/base/lazy-map.ts';
 import { coversTopic, filterOf, levelsOf } from '../../../broker/exchange/mqtt/filters.ts';
 import type { SubscriptionMatch } from '../interfaces/sessions.ts';
 import type { Subscription } from './subscription.ts';
@@ -20,7 +22,7 @@ export const DEFAULT_MATCH: Readonly<Record<SessionQueueKind, SubscriptionMatch>
 type Levels = readonly (readonly string[])[];
 
 class TrieNode {
-  children: Map<string, TrieNode> | null = null;
+  children: LazyMap<string, TrieNode> | null = null;
   /** Different filters can have the same binding key, such as `a/b` and `a.b`. */
   subscriptions: readonly Subscription[] = [];
 }
@@ -29,9 +31,9 @@ export class SubscriptionTable {
   /** Increases with every change. */
   generation = 0;
   private noLocalCount = 0;
-  private readonly byFilter = new Map<string, Subscription>();
+  private readonly byFilter = new LazyMap<string, Subscription>();
   /** Subscriptions whose bindings may not exist yet. */
-  private readonly unbound = new Set<Subscription>();
+  private readonly unbound = new LazySet<Subscription>();
   private readonly root = new TrieNode();
 
   get size(): number {
@@ -60,7 +62,7 @@ export class SubscriptionTable {
     if (subscription.kind === 'shared') return;
     let node = this.root;
     for (const word of subscription.binding.routingKey.split('.')) {
-      node.children ??= new Map();
+      node.children ??= new LazyMap();
       const child = node.children.get(word) ?? new TrieNode();
       node.children.set(word, child);
       node = child;
