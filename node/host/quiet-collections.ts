@@ -15,8 +15,8 @@ import { spreadMarking } from './old-generation.ts';
 const LOOK_MS = 5000;
 /** The node must stay quiet for this many looks. A shorter pause is probably a part of the load. */
 export const QUIET_LOOKS = 6;
-/** V8 chooses the pages to compact by the result of the previous collection, so it needs more than one. */
-export const COLLECTIONS = 3;
+/** V8 chooses the pages to compact by the result of the previous collection, and moves at most 12 MB in each. */
+export const COLLECTIONS = 6;
 /** The smallest expected gain that is worth the collections. */
 const GAIN_BYTES_MIN = 16 * 1024 * 1024;
 /** A lower load is no reason for a collection when it ends. */
@@ -24,9 +24,9 @@ const PEAK_LOAD_MIN = 0.25;
 /** Above this load, a node is never quiet. */
 const QUIET_LOAD_MAX = 0.5;
 /** If the broker needs a larger heap, collections wait until it needs less. Their last step would take too long. */
-const NEEDED_BYTES_MAX = 256 * 1024 * 1024;
-/** A larger heap is not compacted, because that would pause the event loop for more than 100 ms. */
-const COMPACTED_BYTES_MAX = 64 * 1024 * 1024;
+const NEEDED_BYTES_MAX = 512 * 1024 * 1024;
+/** A larger heap is not compacted, because that would pause the event loop for more than 200 ms. */
+const COMPACTED_BYTES_MAX = 384 * 1024 * 1024;
 
 export interface Look {
   /** The share of the time since the last look in which the event loop has worked. */
@@ -76,7 +76,7 @@ export class QuietRule {
 }
 
 /**
- * Starts a full collection that also compacts a small heap and shrinks the young generation. It is incremental, so it does
+ * Starts a full collection that also compacts the heap, unless it is very large, and shrinks the young generation. It is incremental, so it does
  * not stop the event loop for long, however large the heap is. V8 has no call for this, but it starts such a collection
  * after one of the young generation if the first two flags are set.
  */
@@ -97,7 +97,10 @@ function setCompactionParallel(isParallel: boolean): void {
   setFlagsFromString(`${prefix}parallel-compaction ${prefix}parallel-pointer-update`);
 }
 
-/** Starts the checks. They affect the whole process, so an embedded broker must not call this. */
+/**
+ * Starts the checks. Call it before the node loads its data, because that leaves garbage like any other load. The checks
+ * affect the whole process, so an embedded broker must not call this.
+ */
 export function shrinkWhenQuiet(node: { readonly neededBytes: number; emptyCaches(): void }): void {
   const rule = new QuietRule(v8Bytes());
   const collector = garbageCollector();

@@ -64,6 +64,14 @@ const cases: readonly (readonly [string, readonly Phase[], readonly number[]])[]
     ],
     [0, 0],
   ],
+  [
+    'collects after 20,000 devices have connected',
+    [
+      [6, 0.9, 700, 400],
+      [1000, 0.01, 700, 400],
+    ],
+    [0, COLLECTIONS],
+  ],
   ['does not collect while it needs a large heap', [busy, [1000, 0, 900, 800], [1000, 0, 900, 1]], [0, 0, COLLECTIONS]],
 ];
 
