@@ -5,13 +5,14 @@
  * While a batch is undecided, a removed row leaves an empty place. If the batch is undone, the row returns to
  * that place. So a refused batch changes nothing, not even the order.
  */
+import { LazyMap } from '../../proto/base/lazy-map.ts';
 
 /** Returns the group of a row, or null if it has none. */
 export type GroupOf<Row> = (row: Row) => string | null;
 
 export class Table<Row> {
   /** Null marks the place of a row that an undecided batch has removed. */
-  private readonly slots = new Map<string, Row | null>();
+  private readonly slots = new LazyMap<string, Row | null>();
   private emptyCount = 0;
 
   get size(): number {

@@ -45,8 +45,8 @@ export class LevelRaftStore implements RaftStore, CommitSource {
   private readonly extent: RaftExtent;
   /** Entries below this index are deleted. Those from here to `firstIndex` still have to be deleted. */
   private deletedTo: number;
-  /** The existing rows, to keep `extent.rows` exact. Each is its database key as text. */
-  private readonly rowNames: Set<string>;
+  /** The existing rows, to keep `extent.rows` exact. The keys share their memory with those of the metadata. */
+  private readonly keysByTable = new Map<string, Set<string>>();
   private hardState: RaftHardState | null = null;
   private entries: RaftEntry[] = [];
   /** First stored entry that the next commit deletes because the log was truncated. -1: none. */
@@ -66,8 +66,7 @@ export class LevelRaftStore implements RaftStore, CommitSource {
     this.extent = extent;
     this.deletedTo = firstStored;
     this.lastStored = extent.lastIndex;
-    this.rowNames = new Set();
-    for (const [table, rows] of loaded.rows) for (const key of rows.keys()) this.rowNames.add(`${table}\0${key}`);
+    for (const [table, rows] of loaded.rows) this.keysByTable.set(table, new Set(rows.keys()));
   }
 
   /**
@@ -179,10 +178,11 @@ export class LevelRaftStore implements RaftStore, CommitSource {
   }
 
   private setRow(row: RaftRow): void {
-    const name = `${row.table}\0${row.key}`;
-    if (row.value === null) this.rowNames.delete(name);
-    else this.rowNames.add(name);
-    this.rows.set(name, row);
+    const keys = this.keysByTable.get(row.table) ?? new Set();
+    this.keysByTable.set(row.table, keys);
+    if (row.value === null) keys.delete(row.key);
+    else keys.add(row.key);
+    this.rows.set(`${row.table}\0${row.key}`, row);
   }
 
   compact(index: number, term: number): void {
@@ -219,7 +219,7 @@ export class LevelRaftStore implements RaftStore, CommitSource {
     this.hardState = null;
     this.writeEntries(batch);
     this.writeRows(batch);
-    this.extent.rows = this.rowNames.size;
+    this.extent.rows = [...this.keysByTable.values()].reduce((count, keys) => count + keys.size, 0);
     batch.put(EXTENT_KEY, extentValue(this.extent));
   }
 
