@@ -201,6 +201,7 @@ export const longTests = [
   'sim/jobs',
   'sim/lone-leaders',
   'storage/database/damage',
+  'plugins/mqtt/device-memory',
   'plugins/stomp/failures/memory',
   'storage/messages/backlog',
 
