@@ -100,6 +100,8 @@ export function begin(state: MetadataState, command: Command, index: number): Ap
       return beginRemoval(state, endMqttSession(state, command));
     case 'each':
       return beginRemoval(state, changeEach(state, command.commands));
+    case 'remove-node':
+      return { reply: applySimple(state, command, index), changes: withNodesLast(state.takeChanges()) };
     default:
       return { reply: applySimple(state, command, index), changes: state.takeChanges() };
   }
@@ -128,6 +130,11 @@ function beginRemoval(state: MetadataState, answer: Removal | CommandReply): App
   if ('type' in answer) return { reply: answer, changes: state.takeChanges() };
   const application = new RemovalApplication(state, answer);
   return application.step(ROWS_AT_ONCE_MAX) ? application.applied : application;
+}
+
+/** Listeners may get the changes in slices. A removed node must stay visible until no roster names it. */
+function withNodesLast(changes: readonly Change[]): readonly Change[] {
+  return [...changes.filter(({ table }) => table !== 'nodes'), ...changes.filter(({ table }) => table === 'nodes')];
 }
 
 function removalOf(state: MetadataState, command: RemovingCommand): Removal | CommandReply {

@@ -71,6 +71,7 @@ export interface Installation {
 /** Work of several turns. It yields to wait for the next turn, or yields a write to wait until that is done. */
 type Steps<Result = void> = Generator<Write | undefined, Result, undefined>;
 type Write = (done: () => void) => void;
+type Application = Pick<SteppedApplication, 'step' | 'changesSoFar' | 'applied'>;
 type Slices = readonly (readonly MetadataRow[])[];
 
 export class MetadataApplier implements Flushable, AppliedRows {
@@ -143,16 +144,11 @@ export class MetadataApplier implements Flushable, AppliedRows {
   }
 
   private work(): void {
-    let budget = ENTRIES_PER_TURN;
-    while (budget > 0 && this.isBusy) {
-      if (this.long !== null) {
-        this.advanceLong(this.long);
-        break;
-      }
-      const entry = this.waiting[this.nextWaiting++]!;
-      this.applyEntry(entry);
-      budget--;
+    for (let count = 0; count < ENTRIES_PER_TURN && this.long === null && this.isBusy; count++) {
+      this.applyEntry(this.waiting[this.nextWaiting++]!);
     }
+    // A long entry takes its first step in the turn in which it begins, because that step hides its first changes.
+    if (this.long !== null) this.advanceLong(this.long);
     if (this.nextWaiting === this.waiting.length) {
       this.waiting = [];
       this.nextWaiting = 0;
@@ -204,8 +200,9 @@ export class MetadataApplier implements Flushable, AppliedRows {
       return;
     }
     const begun = begin(this.state, proposal.command, index);
-    if (isStepped(begun)) {
-      this.long = this.applyLong(begun, index, (reply) => this.events.onApplied(index, term, proposal, reply));
+    if (isStepped(begun) || begun.changes.length > CHANGES_PER_TURN) {
+      const application = isStepped(begun) ? begun : { step: () => true, changesSoFar: begun.changes, applied: begun };
+      this.long = this.applyLong(application, index, (reply) => this.events.onApplied(index, term, proposal, reply));
       return;
     }
     this.save(rowsToSave(this.state, begun.changes), index);
@@ -217,7 +214,7 @@ export class MetadataApplier implements Flushable, AppliedRows {
    * With many rows, the entry is answered before they are saved, so that a failover of thousands of queues is not
    * delayed. This is safe because the entry stays in the log.
    */
-  private *applyLong(application: SteppedApplication, index: number, answer: (reply: CommandReply) => void): Steps {
+  private *applyLong(application: Application, index: number, answer: (reply: CommandReply) => void): Steps {
     for (let hiddenCount = 0, isDone = false; !isDone; yield) {
       isDone = application.step(COMMANDS_PER_TURN);
       const { changesSoFar } = application;

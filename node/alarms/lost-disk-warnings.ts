@@ -2,7 +2,7 @@
  * Warns about each node that has returned with an empty disk, until its replicas are complete. The records of the queues
  * name these nodes, so every member warns, also after a restart. Also logs the queues that end with a removed node.
  */
-import { type Change, type QueueDefinition, rowKey } from '../../cluster/metadata/definitions.ts';
+import { type Change, type NodeDefinition, type QueueDefinition, rowKey } from '../../cluster/metadata/definitions.ts';
 import type { MetadataListener, MetadataView } from '../../cluster/metadata-client.ts';
 import type { Clock } from '../../proto/base/clock.ts';
 import { queueNames } from '../base/words.ts';
@@ -21,6 +21,8 @@ export class LostDiskWarnings implements MetadataListener {
   private readonly log: Pick<Log, 'warn'>;
   /** By node name. */
   private readonly raisedAtMs = new Map<string, number>();
+  /** The queues that the current entry has deleted. Its changes may arrive in several calls, with a node's removal last. */
+  private deleted = { index: 0, queues: [] as QueueDefinition[] };
 
   constructor(
     warnings: Warnings,
@@ -37,12 +39,14 @@ export class LostDiskWarnings implements MetadataListener {
     }
   }
 
-  onChanges(changes: readonly Change[]): void {
+  onChanges(changes: readonly Change[], index: number): void {
+    if (index !== this.deleted.index) this.deleted = { index, queues: [] };
     for (const change of changes) {
-      if (change.table === 'nodes' && change.after === null) this.logDeleted(change.before!.name, changes);
+      if (change.table === 'nodes' && change.after === null) this.logDeleted(change.before!);
       if (change.table !== 'queues') continue;
       const { key, before, after } = change;
       this.queues.delete(key);
+      if (after === null && before?.owner === null) this.deleted.queues.push(before);
       for (const name of after?.replication?.lostDisks ?? []) {
         this.queues.set(key, after!);
         if (!before?.replication?.lostDisks?.includes(name)) this.raise(name);
@@ -50,11 +54,11 @@ export class LostDiskWarnings implements MetadataListener {
     }
   }
 
-  private logDeleted(node: string, changes: readonly Change[]): void {
-    const deleted = changes.flatMap((change) =>
-      change.table === 'queues' && change.after === null && change.before?.owner === null ? [change.before] : [],
+  private logDeleted({ nodeId, name }: NodeDefinition): void {
+    const deleted = this.deleted.queues.filter(({ leader, replication }) =>
+      replication === null ? leader === nodeId : replication.replicas.every((replica) => replica.nodeId === nodeId),
     );
-    if (deleted.length > 0) this.log.warn(`${node} had the only copy of ${queueNames(deleted)}: deleted with the node`);
+    if (deleted.length > 0) this.log.warn(`${name} had the only copy of ${queueNames(deleted)}: deleted with the node`);
   }
 
   /** Updates the warnings. Call it periodically. */
