@@ -122,7 +122,7 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
     for (const [queueId, state] of states) addConsumed(reclaimer, queueId, state);
     // The previous run may have ended between the deletion of a queue and the compaction that frees its space.
     const queueIds = [...states.keys()].sort((a, b) => a - b);
-    for (const prefix of [Prefix.records, Prefix.parts]) await reclaimer.addUnowned(gapsBetween(prefix, queueIds));
+    for (const prefix of [Prefix.records, Prefix.parts]) await reclaimer.addUnowned([...gapsBetween(prefix, queueIds)]);
     const store = new LevelMessageStore(database, reclaimer, turn, events, before + 1, states, incarnation, handedOut);
     database.markDirty(new GenerationWrite(before + 1));
     store.sequences = sequences.byQueue;

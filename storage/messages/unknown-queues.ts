@@ -19,7 +19,9 @@ export async function findUnknownQueues(
 ): Promise<ReadonlySet<number>> {
   const ids = [...known].sort((a, b) => a - b);
   const unknown = new Set<number>();
-  const gaps = prefixes.flatMap((prefix) => gapsBetween(prefix, ids)).values();
+  const gaps = (function* () {
+    for (const prefix of prefixes) yield* gapsBetween(prefix, ids);
+  })();
   const look = async (): Promise<void> => {
     for (const [from, until] of gaps) await findBetween(db, from, until, unknown);
   };
@@ -27,15 +29,13 @@ export async function findUnknownQueues(
   return unknown;
 }
 
-/** Returns the ranges between the keys of queues in `ids`, which must be sorted. */
-export function gapsBetween(prefix: Prefix, ids: readonly number[]): Gap[] {
-  const gaps: Gap[] = [];
+/** Yields the ranges between the keys of queues in `ids`, which must be sorted. */
+export function* gapsBetween(prefix: Prefix, ids: readonly number[]): Generator<Gap, void> {
   for (let i = 0; i <= ids.length; i++) {
     const from = i === 0 ? Buffer.from([prefix]) : keysEnd(persistentHead(prefix, ids[i - 1]!));
     const until = i === ids.length ? Buffer.from([prefix + 1]) : persistentHead(prefix, ids[i]!);
-    if (from.compare(until) < 0) gaps.push([from, until]);
+    if (from.compare(until) < 0) yield [from, until];
   }
-  return gaps;
 }
 
 async function findBetween(

@@ -44,6 +44,9 @@ export interface TopologyParts {
   readonly seed: number;
 }
 
+/** Creating a queue takes as long as creating this many bindings. */
+const QUEUE_ROWS = 5;
+
 export class Topology implements MetadataListener {
   readonly vhosts = new Map<string, Vhost>();
   readonly queuesById = new Map<number, QueueDestination>();
@@ -93,7 +96,7 @@ export class Topology implements MetadataListener {
     }
     for (const queue of this.view.rows('queues')) {
       this.putQueue(queue);
-      if (++rows % rowsPerSlice === 0) yield rows;
+      if (++rows % Math.ceil(rowsPerSlice / QUEUE_ROWS) === 0) yield rows;
     }
     for (const binding of this.view.rows('bindings')) {
       this.addBinding(bindingKey(binding), binding);
