@@ -9,6 +9,7 @@ import { openAll, openDevice } from './departures.mjs';
 const fewCount = 2200;
 /** A long argument, so that few declarations outgrow the log. */
 const padding = 'x'.repeat(100_000);
+const clientCount = 100;
 const failoverMs = 3000;
 const DISCONNECT = Buffer.of(0xe0, 0);
 
@@ -88,6 +89,11 @@ function imported(stage, count) {
     export: async () => (await management(stage, 'definitions')).arrayBuffer(),
     'a policy changes all': () => stage.control('set_policy', '-p', vhost, 'all', '.*', '{"max-length":5}'),
     ...lossAndReturn(stage),
+    'a node is forgotten': async () => {
+      await stage.end('mirror', 'SIGKILL');
+      await sleep(failoverMs);
+      await stage.control('forget_cluster_node', stage.cluster.nodes[stage.roles.mirror].nodeName);
+    },
     'delete their vhost': () => stage.control('delete_vhost', vhost),
   };
 }
@@ -107,16 +113,15 @@ function sessions(stage, count) {
 }
 
 function replyQueues(stage, count) {
-  const declare = async () => {
+  const declareSome = async (first) => {
     const client = await stage.client('mirror');
-    const requestOf = (_, i) => [
-      frames.declareQueue(1, `reply${i}`, { exclusive: true }),
-      frames.bind(1, `reply${i}`, 'amq.fanout'),
-    ];
-    client.write(Buffer.concat(Array.from({ length: count }, requestOf).flat()));
-    await Promise.race([stage.until(() => client.count(frames.id.bindOk) === count), client.failed]);
     client.failed.catch(() => {}); // its node will be lost
+    for (let i = first; i < count; i += clientCount) {
+      await client.ask(frames.declareQueue(1, `reply${i}`, { exclusive: true }), frames.id.declareOk);
+      await client.ask(frames.bind(1, `reply${i}`, 'amq.fanout'), frames.id.bindOk);
+    }
   };
+  const declare = () => openAll(clientCount, declareSome);
   return {
     declare,
     ...lossAndReturn(stage),
