@@ -10,7 +10,7 @@ import { buffer } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { HttpInput, SLICE_BYTES } from '../../node/network/input/http-input.ts';
-import { INPUT_MS_OF_ALL_PER_TURN, InputTurn, TURN_MS } from '../../node/network/input/input-turn.ts';
+import { INPUT_MS_OF_ALL_PER_TURN, InputTurn, READS_PER_TURN_MIN } from '../../node/network/input/input-turn.ts';
 import { TurnQueue } from '../../proto/base/turn-queue.ts';
 
 const BODY = Buffer.from(Array.from({ length: 50 * SLICE_BYTES }, (_, i) => i % 251));
@@ -62,11 +62,11 @@ test('large requests share the time of each turn, and a small request does not w
 
 test('small requests of many connections share the time of each turn', async () => {
   const { send, sliceCount } = startServer(() => {});
-  for (let count = 0; count < 5 * TURN_MS; count++) send(put('/', Buffer.from('x')));
+  for (let count = 0; count < 5 * READS_PER_TURN_MIN; count++) send(put('/', Buffer.from('x')));
   await new Promise(process.nextTick);
-  assert.equal(sliceCount(), TURN_MS);
+  assert.equal(sliceCount(), READS_PER_TURN_MIN);
   for (let turn = 0; turn < 4; turn++) await nextTurn();
-  assert.equal(sliceCount(), 5 * TURN_MS);
+  assert.equal(sliceCount(), 5 * READS_PER_TURN_MIN);
 });
 
 test('cheap input is parsed in larger slices', async () => {

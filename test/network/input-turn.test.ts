@@ -11,6 +11,7 @@ import {
   CHANGES_PER_TURN_MAX,
   INPUT_MS_OF_ALL_PER_TURN,
   InputTurn,
+  READS_PER_TURN_MIN,
   SHARE_MS_MAX,
   TURN_MS,
 } from '../../node/network/input/input-turn.ts';
@@ -157,12 +158,19 @@ const times = (count: number, name: string): string[] => Array<string>(count).fi
 
 test('the input of many light connections is spread over turns, and logins still get their share', () => {
   const node = new Node();
-  node.read(1000, 1);
-  assert.deepEqual(node.done.splice(0), times(TURN_MS, 'input'));
+  const inputs = times(8 * TURN_MS, 'input');
+  node.read(5000, 1 / 8);
+  assert.deepEqual(node.done.splice(0), inputs);
   for (let i = 0; i < 1000; i++) node.inputTurn.addArrival(node.work('login', 1));
   for (let turn = 0; turn < 10; turn++) {
-    assert.deepEqual(node.endTurn(), [...times(TURN_MS, 'input'), ...times(SHARE_MS_MAX, 'login')]);
+    assert.deepEqual(node.endTurn(), [...inputs, ...times(SHARE_MS_MAX, 'login')]);
   }
+});
+
+test('a few light connections do not wait, however long the turn is', () => {
+  const node = new Node();
+  node.read(READS_PER_TURN_MIN + 1, TURN_MS);
+  assert.equal(node.done.length, READS_PER_TURN_MIN);
 });
 
 test('established clients do not wait for a crowd of costly logins', () => {
@@ -233,7 +241,7 @@ test('no input waits for sockets that arrive in short turns', () => {
 test('input that waits for its turn is handled before the end of its connection', async (t) => {
   const client = await new TestClient().open();
   const { inputTurn, broker } = client.context;
-  inputTurn.mayRead({ goOn() {} }, broker.clock.monotonicMs() - TURN_MS);
+  for (let i = 0; i < READS_PER_TURN_MIN; i++) inputTurn.mayRead({ goOn() {} }, broker.clock.monotonicMs() - TURN_MS);
   const openChannel = t.mock.method(client.session, 'openChannel');
   client.send(7, { name: 'channel.open' });
   assert.equal(openChannel.mock.callCount(), 0);

@@ -12,7 +12,7 @@ import type { InputTurn, InputWaiter } from './input-turn.ts';
 
 /** A slice takes about a millisecond if it consists of the smallest chunks or requests. */
 export const SLICE_BYTES = 8 * 1024;
-/** After a slice that took less than `CHEAP_MS`, as in a plain body, the next one is larger. */
+/** After a slice that took less than `CHEAP_MS`, as in a plain body, the next one is larger while there is time. */
 const LARGE_SLICE_BYTES = 64 * 1024;
 const CHEAP_MS = 0.2;
 
@@ -60,7 +60,7 @@ class Source implements InputWaiter {
 
   onData(chunk: Buffer): void {
     const { socket } = this;
-    const { clock } = this.input;
+    const { clock, inputTurn } = this.input;
     let at = 0;
     while (at < chunk.length && !socket.destroyed) {
       const startMs = clock.monotonicMs();
@@ -70,7 +70,7 @@ class Source implements InputWaiter {
         socket.unshift(chunk.subarray(at));
         return;
       }
-      const end = at + (this.isCheap ? LARGE_SLICE_BYTES : SLICE_BYTES);
+      const end = at + (this.isCheap && inputTurn.hasTime(startMs) ? LARGE_SLICE_BYTES : SLICE_BYTES);
       this.parse(chunk.subarray(at, end));
       this.isCheap = clock.monotonicMs() - startMs < CHEAP_MS;
       at = end;

@@ -19,6 +19,8 @@ import { WaitingLine } from '../../base/waiting-line.ts';
 
 /** Time after which all connections wait for the next turn. */
 export const TURN_MS = 20;
+/** Light connections that a turn serves even if other work has used up its time. Waiting would only slow so few down. */
+export const READS_PER_TURN_MIN = 100;
 /** Time after which busy connections wait for the next turn. The last one may take INPUT_MS_PER_TURN more. */
 export const INPUT_MS_OF_ALL_PER_TURN = 3;
 /** Waiting changes and arrivals get as much time as the rest of the turn took, within these limits. */
@@ -57,6 +59,7 @@ export class InputTurn implements Flushable {
   private startedAtMs: number | null = null;
   /** Null until a busy connection continues in this turn. */
   private busySinceMs: number | null = null;
+  private readCount = 0;
   private changeCount = 0;
   private flushedAtMs = 0;
   private changedAtMs = 0;
@@ -80,7 +83,7 @@ export class InputTurn implements Flushable {
 
   /** For the first input of an established connection in a turn. Hot path. */
   mayRead(waiter: InputWaiter, nowMs: number): boolean {
-    return (this.light.length === 0 && this.hasTime(nowMs)) || this.hold(this.light, waiter);
+    return (this.light.length === 0 && this.takeRead(nowMs)) || this.hold(this.light, waiter);
   }
 
   /** For a step of a login or a close. */
@@ -116,13 +119,22 @@ export class InputTurn implements Flushable {
     this.turn.markDirty(this);
   }
 
+  /** Returns whether this turn has time left. Its time begins with the first call. */
+  hasTime(nowMs: number): boolean {
+    if (this.startedAtMs === null) {
+      this.startedAtMs = nowMs;
+      this.turn.markDirty(this); // resets the time at the end of the turn
+    }
+    return this.phase !== 'accepting' && nowMs - this.startedAtMs < TURN_MS;
+  }
+
   flush(): void {
     const nowMs = this.clock.monotonicMs();
     this.startedAtMs = this.busySinceMs = null;
-    this.changeCount = 0;
+    this.readCount = this.changeCount = 0;
     this.updateAccepting(nowMs);
     if (this.phase === 'accepting') return;
-    while (this.light.length > 0 && this.hasTime(this.clock.monotonicMs())) this.light.shift()!.goOn();
+    while (this.light.length > 0 && this.takeRead(this.clock.monotonicMs())) this.light.shift()!.goOn();
     while (this.busy.length > 0 && this.hasBusyTime) this.busy.shift()!.goOn();
     if (this.changes.length + this.arrivals.length === 0) return;
     this.turn.markDirty(this);
@@ -163,6 +175,11 @@ export class InputTurn implements Flushable {
     this.afterStep(() => this.changeNext(this.clock.monotonicMs()));
   }
 
+  private takeRead(nowMs: number): boolean {
+    const isAmongFirst = this.readCount++ < READS_PER_TURN_MIN && this.phase !== 'accepting';
+    return this.hasTime(nowMs) || isAmongFirst;
+  }
+
   private takeChange(): boolean {
     const isDue = this.phase === 'changing' || (this.changes.length === 0 && this.hasTime(this.clock.monotonicMs()));
     return isDue && this.changeCount++ < CHANGES_PER_TURN_MAX;
@@ -172,14 +189,6 @@ export class InputTurn implements Flushable {
     line.push(waiter);
     this.turn.markDirty(this);
     return false;
-  }
-
-  private hasTime(nowMs: number): boolean {
-    if (this.startedAtMs === null) {
-      this.startedAtMs = nowMs;
-      this.turn.markDirty(this); // resets the time at the end of the turn
-    }
-    return this.phase !== 'accepting' && nowMs - this.startedAtMs < TURN_MS;
   }
 
   private get hasBusyTime(): boolean {
