@@ -16,7 +16,7 @@ const PATTERN_END = 256;
 const STEPS_BEFORE_SKIP = 64;
 /** The steps that the searches in one message may risk without an index. Most messages never need one. */
 const UNINDEXED_STEPS_MAX = 16_000;
-/** The sizes of texts that get an index. It takes up to 50 bytes of memory for each byte. */
+/** The sizes of texts that get an index. It takes up to 70 bytes of memory for each byte. */
 const INDEXED_BYTES_MIN = 32;
 const INDEXED_BYTES_MAX = 1024 * 1024;
 

@@ -21,7 +21,7 @@ const HEADERS = {
   yes: true,
   list: [1],
   many: 'a'.repeat(100_000),
-  turns: 'ab'.repeat(50_000),
+  turns: 'aabb'.repeat(25_000),
 };
 
 /** In these tests, `$n` is short for the header n. */
@@ -66,7 +66,7 @@ test('a selector is true, false or unknown', () => {
     [`{'like',$many,<<"%b">>,'no_escape'}`, false],
     [`{'like',$many,<<"%${'a'.repeat(50)}b">>,'no_escape'}`, false],
     [`${`{'or',{'like',$many,<<"%ab%">>,'no_escape'},`.repeat(100)}false${'}'.repeat(100)}`, false],
-    [`${`{'or',{'like',$turns,<<"%aa%">>,'no_escape'},`.repeat(100)}false${'}'.repeat(100)}`, null],
+    [`${`{'or',{'like',$turns,<<"%aba%">>,'no_escape'},`.repeat(100)}false${'}'.repeat(100)}`, null],
     ["{'is_null',$list}", true],
     ["{'not_null',$absent}", false],
   ] as const) {
@@ -80,14 +80,14 @@ test('the deepest selectors and a long list are evaluated', () => {
   assert.ok(matches(`{'in',$s,[${Array.from({ length: 10_000 }, (_, i) => `<<"${i}">>`)},<<"grün">>]}`));
 });
 
-test('100 selectors of 30 patterns all find their match in a long header, in a quarter of the steps of a plain search', () => {
+test('100 selectors of 30 patterns all find their match in a long header, in a hundredth of the steps of a plain search', () => {
   const header = `${'order-'.repeat(5000)}order-29.`;
   const fields = new SelectorFields({ header });
   const patterns = Array.from({ length: 30 }, (_, i) => `{'like',$header,<<"%order-${i}.%">>,'no_escape'}`);
   const selector = compileSelector(termOf(patterns.reduce((left, right) => `{'or',${left},${right}}`)));
   for (let count = 0; count < 100; count++) {
     assert.ok(fields.matches(selector));
-    assert.ok(PATTERN_STEPS_MAX - fields.stepsLeft < (patterns.length * header.length) / 4);
+    assert.ok(PATTERN_STEPS_MAX - fields.stepsLeft < (patterns.length * header.length) / 100);
   }
 });
 
