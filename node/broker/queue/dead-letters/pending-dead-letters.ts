@@ -23,6 +23,8 @@ import { countAtDeath } from './carried-count.ts';
 /** Maximum number of dead letters of one queue in flight, and per turn: about 20 ms of work. */
 export const DEAD_LETTERS_COUNT_MAX = 2048;
 export const DEAD_LETTERS_BYTES_MAX = 8 * 1024 * 1024;
+/** Properties per turn. Their headers are decoded and encoded again, which can take 10 ms for one message. */
+export const HEAD_BYTES_PER_TURN = 512 * 1024;
 /** Limits of the dead letters that wait for room, and of their contents in memory. Deliveries stop above them. */
 export const WAITING_COUNT_MAX = 100_000;
 const WAITING_BYTES_MAX = 64 * 1024 * 1024;
@@ -64,6 +66,7 @@ export class PendingDeadLetters implements DeadLetterSink {
   private begunBytes = 0;
   private unpublishedBytes = 0;
   private begunThisTurn = 0;
+  private headBytesThisTurn = 0;
   private isBeginning = false;
 
   constructor(queue: Queue, owner: DeadLetterOwner, deadLetters: DeadLetters, isReplicated: boolean) {
@@ -110,7 +113,11 @@ export class PendingDeadLetters implements DeadLetterSink {
   }
 
   private get hasRoom(): boolean {
-    return this.begunThisTurn < DEAD_LETTERS_COUNT_MAX && this.hasRoomInFlight;
+    return this.begunThisTurn < DEAD_LETTERS_COUNT_MAX && this.mayPublish && this.hasRoomInFlight;
+  }
+
+  private get mayPublish(): boolean {
+    return this.headBytesThisTurn < HEAD_BYTES_PER_TURN;
   }
 
   /**
@@ -176,7 +183,7 @@ export class PendingDeadLetters implements DeadLetterSink {
 
   /** Called when the content of a dead letter has been read. */
   onContent(): void {
-    for (let next = this.unpublished?.peek(); next?.message; next = this.unpublished?.peek()) {
+    for (let next = this.unpublished?.peek(); next?.message && this.mayPublish; next = this.unpublished?.peek()) {
       this.unpublished!.shift();
       this.unpublishedBytes -= next.bodyBytes;
       this.publish(next, this.takeReason(next));
@@ -213,7 +220,10 @@ export class PendingDeadLetters implements DeadLetterSink {
   /** Called at the end of a turn. */
   nextTurn(): void {
     const wasFull = this.isFull;
+    const wasInterrupted = !this.mayPublish;
     this.begunThisTurn = 0;
+    this.headBytesThisTurn = 0;
+    if (wasInterrupted) this.onContent();
     this.beginWaiting();
     if (!wasFull || !this.isWitnessed) return;
     if (this.flow?.isOpen === false) this.flow.waitForRoom(this);
@@ -261,6 +271,8 @@ export class PendingDeadLetters implements DeadLetterSink {
   private publish(item: QueuedMessage, reason: DeathReason): void {
     const count = countAtDeath(item, reason, this.owner.settings);
     const message = this.owner.inTransit.takeContent(item);
+    this.headBytesThisTurn += message.headBytes;
+    if (!this.mayPublish) this.owner.onRoomForDeadLetters(); // so that `nextTurn` follows
     // If it is repeated, a previous leader may have dead-lettered it, and failed before it settled the message.
     this.deadLetters.publish(this.queue, message, reason, item.isRepeated, this, item.position, count);
   }
