@@ -19,7 +19,7 @@ export const ANY_CHARACTER = -2;
 
 const WORD_BITS = 32;
 /** Each word of a search counts as this many steps, and one for each row. Without the index, it takes 32 or more. */
-const STEPS_PER_WORD = 24;
+const STEPS_PER_WORD = 30;
 const CHARACTER_BYTES_MAX = 4;
 
 export class TextIndex {
@@ -127,7 +127,10 @@ export class TextIndex {
 /** Returns the end of a character of UTF-8. A byte that continues no character is a character by itself. */
 export function characterEnd(text: string, start: number): number {
   const first = text.charCodeAt(start);
-  const end = Math.min(text.length, start + (first < 0xc0 ? 1 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : CHARACTER_BYTES_MAX));
+  const end = Math.min(
+    text.length,
+    start + (first < 0xc0 ? 1 : first < 0xe0 ? 2 : first < 0xf0 ? 3 : CHARACTER_BYTES_MAX),
+  );
   let at = start + 1;
   while (at < end && isContinuation(text.charCodeAt(at))) at++;
   return at;

@@ -245,10 +245,7 @@ export class World {
   /** Ends turns until the broker is idle, at most `max` of them. */
   endTurns(max = 100): number {
     let turns = 0;
-    for (let run = this.scheduled.shift(); run !== undefined && turns < max; run = this.scheduled.shift()) {
-      run();
-      turns++;
-    }
+    for (; turns < max && this.scheduled.length > 0; turns++) this.scheduled.shift()!();
     return turns;
   }
 
