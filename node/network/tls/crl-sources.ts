@@ -109,9 +109,10 @@ async function bytesAt(url: string, timeoutMs: number): Promise<Buffer> {
 
 /** Returns the lists in PEM or DER, at least one. @throws Error */
 async function listsIn(bytes: Buffer): Promise<readonly RevocationList[]> {
-  const blocks = pemBlocks(bytes).filter(({ label }) => label === 'X509 CRL');
-  const ders = blocks.length === 0 ? [bytes] : blocks.map(({ base64 }) => Buffer.from(base64, 'base64'));
   const slices = new Slices();
+  const blocks = pemBlocks(bytes).filter(({ label }) => label === 'X509 CRL');
+  await slices.pause();
+  const ders = blocks.length === 0 ? [bytes] : blocks.map(({ base64 }) => Buffer.from(base64, 'base64'));
   const lists: RevocationList[] = [];
   try {
     for (const der of ders) lists.push(await slices.run(readRevocationList(der)));
