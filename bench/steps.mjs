@@ -4,6 +4,7 @@
 import { backlogScenes } from './steps/backlogs.mjs';
 import { crowdScenes } from './steps/crowds.mjs';
 import { departureScenes } from './steps/departures.mjs';
+import { limitScenes } from './steps/limits.mjs';
 import { metadataScenes } from './steps/metadata.mjs';
 import { Stage } from './steps/stage.mjs';
 import { WarrenNode } from './support/broker-node.mjs';
@@ -17,8 +18,9 @@ const GROWTH_MAX = 40;
 /** Shorter durations are mostly noise, and count as this long. */
 const SECONDS_MIN = 0.25;
 
+const scenes = [...backlogScenes, ...crowdScenes, ...departureScenes, ...metadataScenes, ...limitScenes];
 const options = option.read('node bench/steps.mjs [options]', {
-  only: option.matching([...backlogScenes, ...crowdScenes, ...departureScenes, ...metadataScenes], 'scenes, by title'),
+  only: option.matching(scenes, 'scenes, by title'),
   scale: option.positive('FACTOR', 1, 'multiplies the sizes'),
   once: option.flag('leaves out the run at a tenth of the size'),
   limit: option.whole(500, 'milliseconds of processor time that a step may take'),

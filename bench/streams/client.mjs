@@ -59,7 +59,7 @@ export class StreamClient {
       Buffer.alloc(size - 8, 'x'),
     ];
     const entries = Array.from({ length: count }, (_, id) => [number(4, 0), number(4, id), ...message]);
-    const bytes = frame(keys.publish, number(1, 0), number(4, count), ...entries.flat());
+    const bytes = frame(keys.publish, number(1, 0), number(4, count), Buffer.concat(entries.flat()));
     return () => this.#socket.write(bytes);
   }
 
