@@ -187,8 +187,20 @@ test('begun logins and closes come before new logins, but cannot keep them out',
   for (let i = 0; i < 3 * CHANGES_PER_TURN_MAX - 10; i++) node.inputTurn.change(node.work('change', 0).goOn);
   assert.equal(node.done.splice(0).length, CHANGES_PER_TURN_MAX);
   for (let i = 0; i < 5; i++) assert.equal(node.inputTurn.mayBegin(node.work('new', 0)), false);
-  assert.deepEqual(node.endTurn(), ['new', ...times(CHANGES_PER_TURN_MAX - 1, 'change')]);
-  assert.deepEqual(node.endTurn(), ['new', ...times(CHANGES_PER_TURN_MAX - 9, 'change'), ...times(3, 'new')]);
+  assert.deepEqual(node.endTurn(), times(CHANGES_PER_TURN_MAX, 'change'));
+  assert.deepEqual(node.endTurn(), ['new', ...times(CHANGES_PER_TURN_MAX - 10, 'change'), ...times(4, 'new')]);
+});
+
+test('begun logins also come first if a turn has time for only one step', () => {
+  const node = new Node();
+  node.read(2, TURN_MS);
+  for (let i = 0; i < 3; i++) {
+    node.inputTurn.addArrival(node.work('new', SHARE_MS_MAX));
+    node.inputTurn.change(node.work('change', SHARE_MS_MAX).goOn);
+  }
+  node.done.length = 0;
+  const turns = Array.from({ length: 4 }, () => node.endTurn());
+  assert.deepEqual(turns, [['change'], ['change'], ['change'], ['new']]);
 });
 
 for (const [waitMs, order] of [

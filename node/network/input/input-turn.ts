@@ -5,7 +5,7 @@
  *   busy       input of connections that have recently used up their own share
  *   light      input of the other established connections
  *   changes    input of connections that are logging in, and the ends of connections
- *   arrivals   accepted sockets for which nothing has been done; while changes wait, a turn serves only one
+ *   arrivals   accepted sockets for which nothing has been done; changes come first
  *
  * Node.js accepts only one socket per port and turn. If sockets keep coming while turns are long, all lines therefore
  * wait briefly, so that many short turns empty the queue of the operating system.
@@ -28,6 +28,8 @@ const SHARE_MS_MIN = 2;
 export const SHARE_MS_MAX = 10;
 /** Changes and arrivals per turn. The limit covers their later work, such as answers and changes of the metadata. */
 export const CHANGES_PER_TURN_MAX = 100;
+/** An arrival lets at most this many changes pass, so that clients that never finish their login cannot keep it out. */
+const CHANGES_IN_A_ROW_MAX = 100;
 /** All lines wait for at most this many sockets, and this time. Its first turns still finish earlier work, and are long. */
 export const ACCEPTS_MAX = 100;
 export const ACCEPTING_MS_MAX = 60;
@@ -61,6 +63,7 @@ export class InputTurn implements Flushable {
   private busySinceMs: number | null = null;
   private readCount = 0;
   private changeCount = 0;
+  private changesInARow = 0;
   private flushedAtMs = 0;
   private changedAtMs = 0;
   private hasAccepted = false;
@@ -164,8 +167,7 @@ export class InputTurn implements Flushable {
 
   private changeNext(nowMs: number): void {
     const hasRoom = nowMs < this.phaseEndsAtMs && this.changeCount++ < CHANGES_PER_TURN_MAX;
-    const isArrivalDue = this.changes.length === 0 || (this.changeCount === 1 && this.arrivals.length > 0);
-    const waiter = !hasRoom ? null : isArrivalDue ? this.arrivals.takeNext(nowMs) : this.changes.shift();
+    const waiter = hasRoom ? this.takeNext(nowMs) : null;
     if (waiter === null) {
       this.phase = 'reading';
       this.changedAtMs = nowMs;
@@ -173,6 +175,13 @@ export class InputTurn implements Flushable {
     }
     waiter.goOn();
     this.afterStep(() => this.changeNext(this.clock.monotonicMs()));
+  }
+
+  private takeNext(nowMs: number): InputWaiter | null {
+    const isArrivalDue = this.changes.length === 0 || this.changesInARow >= CHANGES_IN_A_ROW_MAX;
+    const arrival = isArrivalDue ? this.arrivals.takeNext(nowMs) : null;
+    this.changesInARow = isArrivalDue ? 0 : this.changesInARow + 1;
+    return arrival ?? this.changes.shift();
   }
 
   private takeRead(nowMs: number): boolean {
