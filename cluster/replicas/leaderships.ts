@@ -50,6 +50,8 @@ export type Carry = (items: readonly QueuedMessage[], done: () => void) => void;
 export interface LeadershipListener {
   /** Called when this node begins to lead the queue. The log accepts operations until `onDeposed`. */
   onLeading(queueId: number, leader: LeaderLog): CommitListener;
+  /** Returns whether the queue drops or refuses messages by their total size, which must then be exact in `onLeading`. */
+  limitsBytes?(queueId: number): boolean;
   /**
    * Closes the ordinary log of a queue on this node, because the queue becomes replicated.
    * @param done call this when the log is completely on disk and accepts no more writes

@@ -70,6 +70,8 @@ export class QueueCopy implements LeaderOutput {
   private commits: CommitListener | null = null;
   /** `running` also covers the wake-ups that the flush itself causes. */
   private flushState: 'idle' | 'requested' | 'running' = 'idle';
+  /** Whether the store has counted the sizes for the present leadership, see `hasNeededSizes`. */
+  private sizes: 'rough' | 'counting' | 'exact' = 'rough';
   private piggybackBeganMs = Infinity;
   private hasFrequentBatches = false;
   /** True during a hand-over. The log continues without the broker until another node leads. */
@@ -162,6 +164,7 @@ export class QueueCopy implements LeaderOutput {
     }
     this.leader = new LeaderLog(host, replica, role, this, nowMs);
     this.advancedAtMs = nowMs;
+    this.sizes = 'rough';
     for (const { nodeId } of queue.replication.replicas) {
       if (nodeId !== host.nodeId && host.isUnresponsive(nodeId)) this.leader.onLinkDown(nodeId);
     }
@@ -285,9 +288,28 @@ export class QueueCopy implements LeaderOutput {
     if (this.commits !== null || this.isHandingOver || leader.watermark < leader.syncTarget) return false;
     if (leader.inheritance.state === 'unchecked') return false;
     // Wait, because the broker reads the number of messages per lane only once, in `onLeading`.
-    if (this.isBeingSurveyed) return false;
+    if (this.isBeingSurveyed || !this.hasNeededSizes(leader)) return false;
     this.commits = this.host.listener.onLeading(this.queue.id, leader);
     return true;
+  }
+
+  /**
+   * Returns false while the store counts the sizes for a queue with a limit of bytes. A replica learns the size of a settled
+   * message only when it reads its record, which it puts off. A queue that began with these sums would drop confirmed
+   * messages although it is within its limit. Other queues only show the sums, so they do not wait for the disk.
+   */
+  private hasNeededSizes(leader: LeaderLog): boolean {
+    if (this.sizes !== 'rough') return this.sizes === 'exact';
+    const { log } = this.replica;
+    if (log.whenCounted === undefined || log.lanes().every(({ count }) => count === 0)) return true;
+    if (this.host.listener.limitsBytes?.(this.queue.id) !== true) return true;
+    this.sizes = 'counting';
+    log.whenCounted(() => {
+      if (this.leader !== leader) return;
+      this.sizes = 'exact';
+      this.wake();
+    });
+    return false;
   }
 
   advance(nowMs: number): void {

@@ -141,6 +141,11 @@ export interface ReplicaLog {
    */
   readonly hasKnownLanes: boolean;
   /**
+   * Calls `done` in a later turn, when the sizes of `lanes()` include no settled messages, or when damage prevents that.
+   * Absent: the sizes are always exact.
+   */
+  whenCounted?(done: () => void): void;
+  /**
    * Appends the next operation. The store keeps a reference to it until it is written.
    *
    * @param isAwaited false: it may be delayed until `write`, or until another commit includes it

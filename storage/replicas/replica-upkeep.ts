@@ -85,6 +85,7 @@ export class ReplicaUpkeep {
   private startWork(): void {
     for (const chain of this.chains) if (chain.sweeps.length > 0) this.sweep(chain);
     if (this.dropRequest !== null) this.scan(this.dropRequest);
+    if (this.isHalted) this.tellCounted();
     if (this.isReading || this.isHalted) return;
     const blocking = this.chains.find((chain) => !chain.isReady);
     const chain = blocking ?? this.chains.find((one) => this.isCollectable(one));
@@ -162,7 +163,7 @@ export class ReplicaUpkeep {
   }
 
   private tellCounted(): void {
-    if (this.counting.length === 0 || !this.chains.every((chain) => chain.isCounted)) return;
+    if (this.counting.length === 0 || !(this.isHalted || this.chains.every((chain) => chain.isCounted))) return;
     const { counting } = this;
     this.counting = [];
     for (const done of counting) done();

@@ -15,7 +15,7 @@ import type { QueueContext } from '../queue/context.ts';
 import { LocalQueue } from '../queue/local-queue.ts';
 import { type QueueReply, UNREACHABLE_MS_MAX } from '../queue/queue.ts';
 import { createQueue } from '../queue/registry.ts';
-import type { EffectivePolicy } from '../queue/settings/arguments.ts';
+import { type EffectivePolicy, effectiveSettings } from '../queue/settings/arguments.ts';
 import { StreamLeader } from '../stream/stream-leader.ts';
 import { Leadership, type NodeState } from './leadership.ts';
 
@@ -87,6 +87,12 @@ export class Leaderships implements LeadershipListener {
     }
     if (queue === undefined) done();
     else queue.closeForReplication(done, carry);
+  }
+
+  limitsBytes(queueId: number): boolean {
+    const definition = this.context.find(queueId)?.definition;
+    if (definition === undefined || definition.type === 'stream') return false;
+    return effectiveSettings(definition, this.context.policyOf(definition)).maxBytes !== null;
   }
 
   onLeading(queueId: number, leader: LeaderLog): CommitListener {

@@ -317,4 +317,11 @@ export const RECORD_FAULTS: readonly PlantedFault[] = [
     to: 'if (true || replica.log.lanes()',
     by: { test: 'sim/transient-queues.test.js' },
   },
+  {
+    name: 'a queue with a limit of bytes opens with exact sizes',
+    file: 'cluster/replicas/queue-copy.js',
+    from: '!this.hasNeededSizes(leader)',
+    to: 'false',
+    by: { test: 'sim/queue-sizes.test.js' },
+  },
 ];

@@ -219,6 +219,7 @@ export class BrokerPart implements NodePart {
         this.events.onQueueLed(this, queueId, leader.epoch);
         return listener.onLeading(queueId, leader);
       },
+      limitsBytes: (queueId) => listener.limitsBytes?.(queueId) === true,
       release: (queueId, done, carry) => listener.release(queueId, done, carry),
       onFollowing: (queueId, followed) => listener.onFollowing?.(queueId, followed),
       onDeposed: (queueId) => {

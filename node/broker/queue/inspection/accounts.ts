@@ -72,6 +72,7 @@ function recount({ contents, unsettled, scheduler }: AccountedQueue, count: numb
   if (count - onDiskCount + scheduler.count > RECOUNTED_MAX) return;
   const all: QueuedMessage[] = [];
   let persistentCount = 0;
+  let persistentBytes = lanes.overcountedBytes;
 
   const ready = new Tally();
   for (const lane of lanes.all()) {
@@ -79,6 +80,7 @@ function recount({ contents, unsettled, scheduler }: AccountedQueue, count: numb
     ready.count += lane.gap.count;
     ready.bytes += lane.gap.bytes;
     persistentCount += lane.gap.persistentCount;
+    persistentBytes += lane.gap.persistentBytes;
   }
   invariant(ready.equals(lanes.totals), 'the sums of the ready messages are exact');
 
@@ -97,13 +99,16 @@ function recount({ contents, unsettled, scheduler }: AccountedQueue, count: numb
     invariant(isExact, 'the sums of the messages that await their commit are exact');
   }
 
-  for (const { storeState, isPersistent, message } of all) {
+  for (const { storeState, isPersistent, message, bodyBytes } of all) {
     invariant(storeState !== StoreState.settled, 'a settled message has left its queue');
     invariant(message !== null || storeState === StoreState.stored, 'a message is in memory or on disk');
-    if (isPersistent) persistentCount++;
+    if (!isPersistent) continue;
+    persistentCount++;
+    persistentBytes += bodyBytes;
   }
   invariant(new Set(all.map(({ position }) => position)).size === all.length, 'a message is in one place (rule 3)');
   invariant(persistentCount === contents.persistentCount, 'the number of persistent messages is exact');
+  invariant(persistentBytes === contents.persistentBytes, 'the size of the persistent messages is exact');
   scheduler.recount();
   contents.pendingDeadLetters.recount();
   contents.groups?.recount();

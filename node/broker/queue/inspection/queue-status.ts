@@ -47,7 +47,7 @@ export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number
     readyBytes: contents.waitingBytes - (work?.delayedBytes ?? 0),
     unsettledBytes: unsettled.bytes + contents.inTransit.bytes,
     persistent: contents.persistentCount,
-    persistentBytes: contents.persistentBytes,
+    persistentBytes: contents.persistentBytes - contents.lanes.overcountedBytes,
     inMemory: totals.memoryCount + unsettled.memoryCount + (contents.aside?.memoryCount ?? 0),
     memoryBytes: totals.memoryBytes + unsettled.memoryBytes + (contents.aside?.memoryBytes ?? 0),
     consumers: scheduler.count,

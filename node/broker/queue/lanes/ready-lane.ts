@@ -64,6 +64,8 @@ export class ReadyLane {
   private tailBytes = 0;
 
   readonly gap = new Gap();
+  /** The persistent bytes that the log had reported, but that belonged to settled messages. */
+  overcountedBytes = 0;
   /** The message after the head is too large to be read ahead: it would be paged out again at once. */
   private isNextLarge = false;
 
@@ -144,6 +146,7 @@ export class ReadyLane {
     if (this.gap.count > 0 || this.gap.bytes === 0) return;
     // A replicated log may have counted the bodies of settled messages, so an empty gap can still have a size.
     this.totals.bytes -= this.gap.bytes;
+    this.overcountedBytes += this.gap.persistentBytes;
     this.gap.bytes = 0;
     this.gap.persistentBytes = 0;
   }

@@ -85,6 +85,11 @@ export class ReadyLanes {
     return this.totals.memoryBytes;
   }
 
+  /** See `ReadyLane.overcountedBytes`. */
+  get overcountedBytes(): number {
+    return this.lanes.reduce((sum, lane) => sum + lane.overcountedBytes, 0);
+  }
+
   /** The part of `memoryBytes` that paging cannot free: the first message of each lane, and the next requeued ones. */
   get stayingBytes(): number {
     let bytes = 0;
