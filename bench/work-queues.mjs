@@ -1,4 +1,4 @@
-// Measures message groups, delayed retries and delivery rates on three nodes with a quorum queue:
+// Measures message groups, deduplication, delayed retries and delivery rates on three nodes with a quorum queue:
 // `node bench/work-queues.mjs`, after `npm run build`. Needs a C compiler for amqpbench. Prints a Markdown table.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'amqplib';
@@ -12,15 +12,16 @@ import { Workshop } from './support/workshop.mjs';
 
 /** V8 needs this long under load to compile a node. */
 const WARMUP_SECONDS = 8;
-const scenarios = { groups, rate, retries, delayed, 'hot-key': hotKey };
+const DEDUPLICATION = 'x-message-deduplication=true';
+const scenarios = { groups, deduplication, keys: waitingKeys, rate, retries, delayed, 'hot-key': hotKey };
 const options = option.read('node bench/work-queues.mjs [options]', {
   only: option.someOf(Object.keys(scenarios)),
-  rounds: option.rounds(3, 'runs with and without groups'),
+  rounds: option.rounds(3, 'runs with and without groups or deduplication'),
   seconds: option.seconds(4),
   retries: option.whole(100_000, 'messages that wait for their retry'),
   timeout: option.whole(1500, 'milliseconds after which a node counts as dead; raise it on a busy machine'),
   failures: option.whole(5000, 'messages that fail per second'),
-  backlog: option.whole(1_000_000, 'delayed messages, or messages of one key, before the healthy jobs'),
+  backlog: option.whole(1_000_000, 'waiting keys; delayed messages, or messages of one key, before the healthy jobs'),
 });
 
 const workshop = new Workshop();
@@ -62,17 +63,46 @@ function anonMb(pid) {
 async function groups(cluster) {
   const keys = ['--exchange', 'x-random', '--key-cycle', 10_000, '--size', 1024, '--confirm', 200];
   const workers = ['--consumers', 30, '--prefetch', 10, '--ack-every', 1, '--duration', options.seconds];
-  const rates = { plain: [], grouped: [] };
+  const result = await compareRates(cluster, 'x-message-group-by=routing-key', [...keys, ...workers]);
+  return [['10,000 keys, 30 workers with prefetch 10', `${result} without groups`]];
+}
+
+/** The workload MQ. The messages for both queues have keys. */
+async function deduplication(cluster) {
+  const publisher = ['--distinct-keys', '--size', 1024, '--confirm', 200, '--duration', options.seconds];
+  const result = await compareRates(cluster, DEDUPLICATION, [...publisher, '--prefetch', 500, '--ack-every', 50]);
+  return [['MQ with distinct keys', `${result} without deduplication`]];
+}
+
+/** Alternates between a queue with the argument and one without it. */
+async function compareRates(cluster, argument, words) {
+  const rates = { plain: [], changed: [] };
   for (let round = 0; round <= options.rounds; round++) {
     for (const [name, runs] of Object.entries(rates)) {
-      const queueArguments = name === 'grouped' ? ['x-message-group-by=routing-key'] : [];
-      const figures = await load(cluster, name, queueArguments, [...keys, ...workers]);
+      const figures = await load(cluster, name, name === 'changed' ? [argument] : [], words);
       if (round > 0) runs.push(figures.consumed_per_s); // the first round is the warm-up
     }
   }
-  const [plain, grouped] = [median(rates.plain), median(rates.grouped)];
-  const result = `${number(grouped)}/s, ${number((100 * grouped) / plain)} % of the rate without groups`;
-  return [['10,000 keys, 30 workers with prefetch 10', result]];
+  const [plain, changed] = [median(rates.plain), median(rates.changed)];
+  return `${number(changed)}/s, ${number((100 * changed) / plain)} % of the rate`;
+}
+
+/** The backlog is there before the policy, so only the keys add memory. The first publish waits until they are read. */
+async function waitingKeys(cluster) {
+  const fill = ['--distinct-keys', '--size', 100, '--confirm', 5000, '--preload', options.backlog, '--no-drain'];
+  await load(cluster, 'keys', [], fill);
+  const before = anonMb(cluster.pids[0]);
+  await cluster.setPolicy('keys', '^keys0$', JSON.stringify({ 'message-deduplication': true }));
+  const model = await connect(`amqp://127.0.0.1:${cluster.ports[0]}`);
+  const channel = await model.createConfirmChannel();
+  const startMs = performance.now();
+  channel.sendToQueue('keys0', Buffer.alloc(100), { headers: { 'x-deduplication-header': 'new' } });
+  await channel.waitForConfirms();
+  const seconds = (performance.now() - startMs) / 1000;
+  const addedMb = anonMb(cluster.pids[0]) - before;
+  await model.close();
+  const title = `${number(options.backlog)} waiting keys: added RssAnon of the leader, time to read them`;
+  return [[title, `${number(addedMb)} MB, ${number(seconds)} s`]];
 }
 
 async function rate(cluster) {

@@ -105,6 +105,7 @@ static struct {
   eplist pub_ep, con_ep, admin_ep;
   int bpid[64]; int nbpid; u32 frame_max; int heartbeat; int tick_us, par; u16 runid; bool exclusive_fail;
   int key_cycle; int reconnect_ms;
+  bool distinct_keys; // each message has its own x-deduplication-header
   bool spreads; // the exchange chooses one queue for each message, so the messages of all queues are tracked as those of queue 0
   bool tls; const char *cert, *key;
 } O;
@@ -168,7 +169,8 @@ typedef struct conn {
   eplist *eps;
 } conn;
 
-typedef struct { u8 *p; u32 len; u32 body_at; } tmpl;       // body_at: offset of the first 16 body bytes
+#define KEY_BYTES 24
+typedef struct { u8 *p; u32 len; u32 body_at, key_at; } tmpl; // offsets of the first 16 body bytes, and of the distinct key
 typedef struct { int q; u32 seq; tmpl *t; u32 nt, ti; u8 *conf; u32 confcap; } route;
 typedef struct { u64 ts; u32 seq; u16 route; u8 state; } pend; // state: 0 free, 1 outstanding
 typedef struct { route *r; int nr, ri; pend *ring; u32 rmask; } pubinfo;
@@ -326,6 +328,7 @@ static void pump(conn *c) { // publishes as many messages as window, rate and bu
         u64 ts = t;
         if (O.rate > 0) { u64 due = c->rate_t0 + (u64)((c->sent - c->rate_sent0 + 1) * 1e9 / O.rate); if (due + (u64)(TS_SLACK * O.tick_us * 1000) < t) ts = due; }
         u8 *p = wroom(c, m->len); memcpy(p, m->p, m->len); c->wlen += m->len;
+        if (O.distinct_keys) { static u64 count; char key[KEY_BYTES + 1]; snprintf(key, sizeof key, "%04x%020llx", O.runid, (unsigned long long)count++); memcpy(p + m->key_at, key, KEY_BYTES); }
         if (pool) fill_body(p + m->body_at, O.size, O.frame_max - 8);
         if (O.size >= 16) { u8 *q = p + m->body_at; u16 id = c->idx; memcpy(q, &ts, 8); memcpy(q + 8, &id, 2); memcpy(q + 10, &O.runid, 2); memcpy(q + 12, &r->seq, 4); }
         if (O.confirm) { u64 tag = ++c->next_tag; pend *e = &pi->ring[tag & pi->rmask]; e->ts = ts; e->seq = r->seq; e->route = r - pi->r; e->state = 1; c->outstanding++; }
@@ -541,11 +544,16 @@ static void admin_setup(conn *c) {
   }
 }
 static tmpl make_tmpl(int q, int i) {
-  buf b = {0}; char key[200] = ""; tmpl t;
+  buf b = {0}; char key[200] = ""; tmpl t = {0};
   if (is_ex("default")) snprintf(key, sizeof key, "%s", qname(q)); else if (is_ex("topic")) topic_key(key, sizeof key, q, i); else if (is_ex("direct") || O.spreads) snprintf(key, sizeof key, "q%d.k%d", q, i);
   size_t a = bmethod(&b, 1, 60, 40); b16(&b, 0); bss(&b, is_ex("default") ? "" : O.exchange); bss(&b, key); b8(&b, O.mandatory); bend(&b, a);
-  a = b.len; b8(&b, 2); b16(&b, 1); b32(&b, 0); b16(&b, 60); b16(&b, 0); b64(&b, O.size); b16(&b, (is_ex("headers") ? 0x2000 : 0) | 0x1000);
-  if (is_ex("headers")) { size_t h = btable(&b); bkey_i64(&b, "q", q); bkey_i64(&b, "k", i); btend(&b, h); }
+  a = b.len; b8(&b, 2); b16(&b, 1); b32(&b, 0); b16(&b, 60); b16(&b, 0); b64(&b, O.size); b16(&b, (is_ex("headers") || O.distinct_keys ? 0x2000 : 0) | 0x1000);
+  if (is_ex("headers") || O.distinct_keys) {
+    size_t h = btable(&b);
+    if (is_ex("headers")) { bkey_i64(&b, "q", q); bkey_i64(&b, "k", i); }
+    if (O.distinct_keys) { snprintf(key, sizeof key, "%0*d", KEY_BYTES, 0); bkey_str(&b, "x-deduplication-header", key); t.key_at = b.len - KEY_BYTES; }
+    btend(&b, h);
+  }
   b8(&b, O.persistent ? 2 : 1); bend(&b, a);
   t.body_at = b.len + 7; u32 left = O.size, fm = O.frame_max - 8; u32 x = 12345;
   while (left) { u32 k = left < fm ? left : fm; b8(&b, 3); b16(&b, 1); b32(&b, k); breserve(&b, k); for (u32 j = 0; j < k; j++) { x = x * 1103515245 + 12345; b.p[b.len++] = x >> 16; } b8(&b, 0xCE); left -= k; }
@@ -627,7 +635,7 @@ static void usage(void) {
   puts("usage: amqpbench [options]   (see README.md)\n"
        "  --uri amqp://u:p@host:port/vhost   --host H --port P[,P..] --pub-port L --con-port L --admin-port L\n"
        "  --user U --pass P --vhost V  --heartbeat S  --frame-max B  --tls [--cert FILE --key FILE]\n"
-       "  --publishers N --consumers M --queues Q --queue-prefix S  --size BYTES --body random|json --persistent --durable --mandatory\n"
+       "  --publishers N --consumers M --queues Q --queue-prefix S  --size BYTES --body random|json --persistent --durable --mandatory --distinct-keys\n"
        "  --confirm WINDOW  --prefetch N --ack-every K | --autoack   --rate MSGS_PER_S (per publisher) --tick-us US\n"
        "  --exchange default|direct|fanout|topic|headers|x-TYPE --exchange-name S --bindings N --key-cycle N --queue-args k=v,k=v\n"
        "  --duration S --warmup S --count N (per publisher) --drain-timeout S --reconnect [--reconnect-delay MS] --progress\n"
@@ -639,8 +647,8 @@ int main(int argc, char **argv) {
   O.pubs = O.cons = O.queues = 1; O.size = 1024; O.ack_every = 0; O.bindings = 1; O.duration = 10; O.warmup = 2; O.drain_timeout = 5; O.frame_max = 131072; O.heartbeat = -1; O.tick_us = 1000; O.par = 64; O.purge = true; O.key_cycle = 4096; O.reconnect_ms = 20;
   strcpy(O.extype, "default"); strcpy(O.exchange, "amqpbench"); strcpy(O.prefix, "amqpbench.q"); strcpy(O.host, "127.0.0.1"); strcpy(O.user, "guest"); strcpy(O.pass, "guest"); strcpy(O.vhost, "/");
   bool p_set = false, c_set = false;
-  enum { o_uri = 256, o_host, o_port, o_pubport, o_conport, o_adminport, o_user, o_pass, o_vhost, o_pubs, o_cons, o_queues, o_prefix, o_size, o_pers, o_dur, o_mand, o_conf, o_prefetch, o_ackev, o_autoack, o_rate, o_tick, o_ex, o_exname, o_bind, o_qargs, o_duration, o_warmup, o_count, o_draint, o_reconnect, o_progress, o_keep, o_nopurge, o_nodecl, o_autodel, o_nocheck, o_json, o_preload, o_nodrain, o_settle, o_drain, o_ping, o_idle, o_idlech, o_churn, o_bpid, o_hb, o_fm, o_par, o_gqos, o_keycycle, o_recms, o_tls, o_cert, o_key, o_body };
-  static struct option lo[] = {{"uri", 1, 0, o_uri}, {"host", 1, 0, o_host}, {"port", 1, 0, o_port}, {"pub-port", 1, 0, o_pubport}, {"con-port", 1, 0, o_conport}, {"admin-port", 1, 0, o_adminport}, {"user", 1, 0, o_user}, {"pass", 1, 0, o_pass}, {"vhost", 1, 0, o_vhost}, {"publishers", 1, 0, o_pubs}, {"consumers", 1, 0, o_cons}, {"queues", 1, 0, o_queues}, {"queue-prefix", 1, 0, o_prefix}, {"size", 1, 0, o_size}, {"persistent", 0, 0, o_pers}, {"durable", 0, 0, o_dur}, {"mandatory", 0, 0, o_mand}, {"confirm", 1, 0, o_conf}, {"prefetch", 1, 0, o_prefetch}, {"ack-every", 1, 0, o_ackev}, {"autoack", 0, 0, o_autoack}, {"rate", 1, 0, o_rate}, {"tick-us", 1, 0, o_tick}, {"exchange", 1, 0, o_ex}, {"exchange-name", 1, 0, o_exname}, {"bindings", 1, 0, o_bind}, {"queue-args", 1, 0, o_qargs}, {"duration", 1, 0, o_duration}, {"warmup", 1, 0, o_warmup}, {"count", 1, 0, o_count}, {"drain-timeout", 1, 0, o_draint}, {"reconnect", 0, 0, o_reconnect}, {"progress", 0, 0, o_progress}, {"keep", 0, 0, o_keep}, {"no-purge", 0, 0, o_nopurge}, {"no-declare", 0, 0, o_nodecl}, {"auto-delete", 0, 0, o_autodel}, {"no-check", 0, 0, o_nocheck}, {"json", 0, 0, o_json}, {"preload", 1, 0, o_preload}, {"no-drain", 0, 0, o_nodrain}, {"settle", 1, 0, o_settle}, {"drain", 1, 0, o_drain}, {"ping", 0, 0, o_ping}, {"idle-connections", 1, 0, o_idle}, {"idle-channel", 0, 0, o_idlech}, {"churn", 1, 0, o_churn}, {"broker-pid", 1, 0, o_bpid}, {"heartbeat", 1, 0, o_hb}, {"frame-max", 1, 0, o_fm}, {"connect-parallel", 1, 0, o_par}, {"qos-global", 0, 0, o_gqos}, {"key-cycle", 1, 0, o_keycycle}, {"reconnect-delay", 1, 0, o_recms}, {"tls", 0, 0, o_tls}, {"cert", 1, 0, o_cert}, {"key", 1, 0, o_key}, {"body", 1, 0, o_body}, {"help", 0, 0, 'h'}, {0}};
+  enum { o_uri = 256, o_host, o_port, o_pubport, o_conport, o_adminport, o_user, o_pass, o_vhost, o_pubs, o_cons, o_queues, o_prefix, o_size, o_pers, o_dur, o_mand, o_conf, o_prefetch, o_ackev, o_autoack, o_rate, o_tick, o_ex, o_exname, o_bind, o_qargs, o_duration, o_warmup, o_count, o_draint, o_reconnect, o_progress, o_keep, o_nopurge, o_nodecl, o_autodel, o_nocheck, o_json, o_preload, o_nodrain, o_settle, o_drain, o_ping, o_idle, o_idlech, o_churn, o_bpid, o_hb, o_fm, o_par, o_gqos, o_keycycle, o_recms, o_tls, o_cert, o_key, o_body, o_distinct };
+  static struct option lo[] = {{"uri", 1, 0, o_uri}, {"host", 1, 0, o_host}, {"port", 1, 0, o_port}, {"pub-port", 1, 0, o_pubport}, {"con-port", 1, 0, o_conport}, {"admin-port", 1, 0, o_adminport}, {"user", 1, 0, o_user}, {"pass", 1, 0, o_pass}, {"vhost", 1, 0, o_vhost}, {"publishers", 1, 0, o_pubs}, {"consumers", 1, 0, o_cons}, {"queues", 1, 0, o_queues}, {"queue-prefix", 1, 0, o_prefix}, {"size", 1, 0, o_size}, {"persistent", 0, 0, o_pers}, {"durable", 0, 0, o_dur}, {"mandatory", 0, 0, o_mand}, {"confirm", 1, 0, o_conf}, {"prefetch", 1, 0, o_prefetch}, {"ack-every", 1, 0, o_ackev}, {"autoack", 0, 0, o_autoack}, {"rate", 1, 0, o_rate}, {"tick-us", 1, 0, o_tick}, {"exchange", 1, 0, o_ex}, {"exchange-name", 1, 0, o_exname}, {"bindings", 1, 0, o_bind}, {"queue-args", 1, 0, o_qargs}, {"duration", 1, 0, o_duration}, {"warmup", 1, 0, o_warmup}, {"count", 1, 0, o_count}, {"drain-timeout", 1, 0, o_draint}, {"reconnect", 0, 0, o_reconnect}, {"progress", 0, 0, o_progress}, {"keep", 0, 0, o_keep}, {"no-purge", 0, 0, o_nopurge}, {"no-declare", 0, 0, o_nodecl}, {"auto-delete", 0, 0, o_autodel}, {"no-check", 0, 0, o_nocheck}, {"json", 0, 0, o_json}, {"preload", 1, 0, o_preload}, {"no-drain", 0, 0, o_nodrain}, {"settle", 1, 0, o_settle}, {"drain", 1, 0, o_drain}, {"ping", 0, 0, o_ping}, {"idle-connections", 1, 0, o_idle}, {"idle-channel", 0, 0, o_idlech}, {"churn", 1, 0, o_churn}, {"broker-pid", 1, 0, o_bpid}, {"heartbeat", 1, 0, o_hb}, {"frame-max", 1, 0, o_fm}, {"connect-parallel", 1, 0, o_par}, {"qos-global", 0, 0, o_gqos}, {"key-cycle", 1, 0, o_keycycle}, {"reconnect-delay", 1, 0, o_recms}, {"tls", 0, 0, o_tls}, {"cert", 1, 0, o_cert}, {"key", 1, 0, o_key}, {"body", 1, 0, o_body}, {"distinct-keys", 0, 0, o_distinct}, {"help", 0, 0, 'h'}, {0}};
   int o;
   while ((o = getopt_long(argc, argv, "h", lo, 0)) != -1) switch (o) {
 #define STR(f) snprintf(f, sizeof f, "%s", optarg)
@@ -658,6 +666,7 @@ int main(int argc, char **argv) {
     case o_idle: O.idle = atoi(optarg); break; case o_idlech: O.idle_channel = true; break; case o_churn: O.churn = atoi(optarg); break;
     case o_bpid: { char *s = 0; for (char *t = strtok_r(optarg, ",", &s); t && O.nbpid < 64; t = strtok_r(0, ",", &s)) O.bpid[O.nbpid++] = atoi(t); break; }
     case o_hb: O.heartbeat = atoi(optarg); break; case o_fm: O.frame_max = strtoul(optarg, 0, 10); break; case o_par: O.par = atoi(optarg); break; case o_gqos: O.global_qos = true; break; case o_keycycle: O.key_cycle = atoi(optarg); break; case o_recms: O.reconnect_ms = atoi(optarg); break;
+    case o_distinct: O.distinct_keys = true; break;
     case o_tls: O.tls = true; break; case o_cert: O.cert = optarg; break; case o_key: O.key = optarg; break;
     case o_body: if (!make_pool(optarg)) die(1, "--body must be random or json"); break;
     case 'h': usage(); return 0; default: usage(); return 1;

@@ -110,6 +110,8 @@ const CHECKS: Readonly<Record<Exclude<KeySetBy<'policy'>, WorkKeyName>, Check>> 
   'stream-max-segment-size-bytes': between(0, 3_000_000_000, 'segment size'),
   'stream-filter-size-bytes': between(16, 255, 'filter size'),
   'target-group-size': positive('target group size'),
+  'message-deduplication': oneOf([true, false], 'is not a valid message-deduplication value'),
+  'x-message-deduplication': oneOf([true, false], 'is not a valid x-message-deduplication value'),
   'ha-mode': () => null, // checked together with its parameters, below
   'ha-params': () => null,
   'ha-sync-mode': (value) =>
@@ -171,6 +173,10 @@ export function whatIsWrongWithPolicy(
 export function missingPolicyFeature(tables: Tables, definition: Definition): string | null {
   if ('delayed-retry-rejected' in definition && !hasFeature(tables, 'held_messages')) {
     return `delayed-retry-rejected ${needsFeature('held_messages')}`;
+  }
+  const deduplication = Object.keys(definition).find((name) => name.endsWith('message-deduplication'));
+  if (deduplication !== undefined && !hasFeature(tables, 'queue_deduplication')) {
+    return `${deduplication} ${needsFeature('queue_deduplication')}`;
   }
   if (hasFeature(tables, 'work_queues')) return null;
   const key = Object.keys(definition).find((name) => WORK_KEYS.has(name));

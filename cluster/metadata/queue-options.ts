@@ -192,6 +192,21 @@ const OPTIONS = {
     form: { label: 'Max unacked', hint: 'messages of all consumers' },
     meaning: 'Limit for the unacknowledged messages of all consumers together',
   },
+  'message-deduplication': {
+    kind: 'boolean',
+    of: QUEUES,
+    setBy: ['argument', 'policy'],
+    form: { label: 'Deduplication', hint: 'true or false' },
+    meaning:
+      'With `true`, the queue holds [one message](../getting-started/work-queues.md#one-job-per-key) for each value of the header `x-deduplication-header`',
+  },
+  'x-message-deduplication': {
+    kind: 'boolean',
+    of: QUEUES,
+    setBy: ['policy'],
+    form: null,
+    meaning: "The name of that policy key in RabbitMQ's plugin",
+  },
   'ha-mode': {
     kind: 'string',
     of: ['classic'],

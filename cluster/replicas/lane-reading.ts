@@ -4,7 +4,7 @@
  */
 import type { AddressCache } from '../../proto/entry/address-cache.ts';
 import { RECORD_HEADER_BYTES, RecordReader, writeRecordHeader } from '../../proto/entry/entry-codec.ts';
-import { NO_PARTS } from '../../proto/entry/message.ts';
+import { IfDuplicate, NO_PARTS } from '../../proto/entry/message.ts';
 import { PART_LANE, partBody, partEntryCount } from '../../proto/entry/part-entry.ts';
 import { type QueuedMessage, StoreState } from '../../proto/entry/queued-message.ts';
 import { applyReturnRow } from '../../proto/entry/return-row.ts';
@@ -122,6 +122,7 @@ export class LaneReading implements LogReader {
   private add(reader: RecordReader, parts: readonly Buffer[]): void {
     const item = reader.decode(this.addresses, parts);
     item.storeState = StoreState.stored;
+    item.message!.ifDuplicate = IfDuplicate.keep; // an operator may have the messages of a replica published again
     applyReturnRow(item, this.entries[this.index]!.returned ?? null);
     this.items.push(item);
     this.bytes += item.bodyBytes;

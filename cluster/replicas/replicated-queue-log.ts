@@ -224,6 +224,10 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     this.turn.markDirty(this);
   }
 
+  appendEarlierSettles(): void {
+    if (this.sliced.length === 0 && this.deferred.length === 0) this.appendSettles();
+  }
+
   /** Appends the transient messages that no consumer has taken in time. */
   advance(nowMs: number): void {
     this.deliveryBound.advance(nowMs);
@@ -354,6 +358,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
 
   /** A queue with other replicas cannot be tied, because they store its operations on their own. */
   get tiedBytes(): number {
+    if (this.listener?.hasWaitingPublishes === true) return Infinity;
     if (this.isEnded || this.leader.isShared || this.leader.replica.log.canTie !== true) return Infinity;
     return this.sliced.length === 0 ? 0 : this.uncommittedBytes;
   }

@@ -64,6 +64,7 @@ export const nightlyTests = [
   'upgrade/bridged-migration',
   'upgrade/single-node',
   'upgrade/stored-returns',
+  'upgrade/deduplication',
   'clients-apt/provisioning',
   'clients-apt/migration-applications',
   'clients-apt/migration-dead-queues',
@@ -222,6 +223,7 @@ export const longTests = [
   'sim/unserved',
 
   // Sweeps through all routes, scripts or points of interruption, and waits for real time.
+  'clients/deduplication',
   'clients/manual-pages',
   'conformance/amqp091/large-bodies',
   'network/pauses',

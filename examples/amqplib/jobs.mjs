@@ -10,15 +10,18 @@ const connection = await connect(process.env.AMQP_URL ?? 'amqp://localhost', { n
 const channel = await connection.createConfirmChannel();
 await channel.assertQueue(queue, { durable: true });
 
+const refused = [];
 for (const job of jobs) {
-  channel.sendToQueue(queue, Buffer.from(job), { persistent: true, headers: { customer: job.split('-')[0] } });
+  const headers = { customer: job.split('-')[0], 'x-deduplication-header': job };
+  channel.sendToQueue(queue, Buffer.from(job), { persistent: true, headers });
+  await channel.waitForConfirms().catch(() => refused.push(job));
 }
-await channel.waitForConfirms();
 
 const startMs = performance.now();
 const report = (text) => console.log(`${Math.round(performance.now() - startMs)} ms: ${text}`);
+for (const job of refused) report(`refused ${job}`);
 let failures = 2;
-let remaining = jobs.length;
+let remaining = jobs.length - refused.length;
 
 await channel.prefetch(10);
 await channel.consume(queue, async (message) => {

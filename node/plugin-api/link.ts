@@ -95,6 +95,8 @@ export interface Forwarding {
   readonly limit?: number;
   /** If true, an unroutable message is sent again after `prepare`, or fails the run without it. Otherwise, it is dropped. */
   readonly isRouteRequired?: boolean;
+  /** If true, the queue `to.queue` stores a message even if it has one with the same `x-deduplication-header`. */
+  readonly keepsDuplicates?: boolean;
   /** Declares the destination again, after a reconnect or an unroutable message. It is repeated until it succeeds. */
   prepare?(): Promise<unknown>;
   /** Returns null to drop the message. */

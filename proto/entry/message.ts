@@ -60,6 +60,15 @@ export const RESTORED_ID_MIN = KEYED_ID_MIN - 2 ** 40;
  */
 export const WASTE_FACTOR_MAX = 1.25;
 
+/**
+ * What a queue with deduplication does if it holds the key of a published message. The numbers travel between nodes.
+ * - drop: confirm the message without storing it. For publishers that would repeat a refused message, or cannot be told
+ * - refuse: answer with a nack
+ * - keep: store it, because it was accepted once and is only being moved
+ * - keepIfDelivered: like `drop`, unless a consumer has the other message. The same transaction may acknowledge that one
+ */
+export const IfDuplicate = { drop: 0, refuse: 1, keep: 2, keepIfDelivered: 3 } as const;
+
 export interface MessageChanges extends Partial<Pick<Message, 'address' | 'extraRoutingKeys' | 'expirationMs'>> {
   /** They must agree with the parsed fields of the copy. */
   readonly properties?: Buffer;
@@ -103,6 +112,8 @@ export class Message {
    * to 255. The other entries came from the publisher and can't be trusted.
    */
   deaths: number;
+  /** A value of `IfDuplicate`, which the publisher sets. It is neither stored nor copied by `with`. */
+  ifDuplicate: number;
   /** False while `bytes` is part of a larger buffer that this message would keep in memory. */
   private isOwned: boolean;
 
@@ -139,6 +150,7 @@ export class Message {
     this.sequence = 0;
     this.isRepeated = false;
     this.deaths = 0;
+    this.ifDuplicate = IfDuplicate.drop;
     this.isOwned = false;
   }
 

@@ -5,7 +5,8 @@
  *   frame      [kind][version] call call ...
  *   call       [type u8] fields; numbers big endian, ids and positions u64, texts with a u16 length before them
  *   entries    ... [bytes u32] and a record of `proto/entry/entry-codec`: consecutive publishes to one queue, or
- *              consecutive deliveries to one holder
+ *              consecutive deliveries to one holder. In a publish, the lane is `Message.ifDuplicate`, which releases
+ *              without `queue_deduplication` ignore
  *   part       a part of the last entry's body, if that is stored outside (see `hasParts`). Parts follow directly,
  *              in frames of their own, until the body is complete
  *   modify     the fields of a settle, and a Modification: [flags u8][bytes u32] annotations, then those of

@@ -378,6 +378,7 @@ export class LevelQueueLog implements QueueLog, CommitSource, TiedSource {
 
   /** 0, because `prepare` writes the bodies in advance. */
   get tiedBytes(): number {
+    if (this.listener.hasWaitingPublishes === true) return Infinity;
     return 0;
   }
 

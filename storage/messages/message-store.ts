@@ -27,6 +27,8 @@ export interface MessageStoreEvents {
 
 /** Callbacks from a log to its queue. They come from the event loop, never from inside a call to the log. */
 export interface QueueLogListener {
+  /** True while the queue keeps publishes that it has not passed to the log. The log cannot be tied then. */
+  readonly hasWaitingPublishes?: boolean;
   /**
    * Called when every persistent operation at or below `position` is on disk and synced (rule 5). The position never
    * decreases. There is one call per commit that concerned this queue.
@@ -92,6 +94,8 @@ export interface LogPositions {
   deferTransient(item: QueuedMessage): boolean;
   /** Writes these messages, because the queue needs their commit. */
   appendDeferredTransient(): void;
+  /** Puts the settles so far before the next message, if no unwritten one has the next position (rule 67). */
+  appendEarlierSettles(): void;
 }
 
 /** What `storeTogether` needs from a log. A log without these members cannot be tied. */

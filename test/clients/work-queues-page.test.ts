@@ -45,6 +45,13 @@ test('the page on work queues', async (context) => {
     assert.ok(events.indexOf('done anna-1') < events.indexOf('start anna-2'), String(events));
   });
 
+  await context.test('a job is refused while another one with its key waits, and accepted afterwards', async (t) => {
+    for (let round = 0; round < 2; round++) {
+      const { events } = await run(t, 'One job per key');
+      assert.deepEqual(events, ['refused page-7', 'start page-7', 'start page-8', 'done page-7', 'done page-8']);
+    }
+  });
+
   await context.test('a job waits beside a free consumer until its queue is resumed', async (t) => {
     const [pause, program, resume] = commandsOf('Pause and resume');
     await control(pause!);

@@ -2,13 +2,15 @@
  * Goal: a publish that a leader has refused is not confirmed by the next one, whatever the reason was (rule 20).
  *
  * Method: the leader refuses a publish and commits a later one. It is killed before its answers reach the publisher's
- * node, which then repeats both. Each reason in `canRefusePublishes` has a row here.
+ * node, which then repeats both. Each reason in `canRefusePublishes` has a row here. The last test is about a refusal that
+ * must not happen.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Refusal } from '../../node/broker/base/refusal.ts';
 import { QueueClient } from '../../node/broker/proxy/queue-client.ts';
 import type { Message } from '../../proto/entry/message.ts';
+import { keyed } from '../broker/support/keyed.ts';
 import { message } from '../broker/support/messages.ts';
 import { Backlog, MIRRORED, QUORUM } from './support/sim-backlog.ts';
 
@@ -17,6 +19,7 @@ const sized = (body: string): Message => message('', 'jobs', { deliveryMode: 2, 
 /** The queue refuses the second message. */
 const reasons: readonly (readonly [name: string, policy: Record<string, unknown>, messages: () => Message[]])[] = [
   ['a length limit', { 'max-length-bytes': 5, overflow: 'reject-publish' }, () => ['a', 'too long', 'c'].map(sized)],
+  ['a duplicate', { 'message-deduplication': true }, () => ['a', 'a', 'c'].map((key) => keyed('jobs', key))],
 ];
 
 for (const [name, policy, messages] of reasons) {
@@ -45,4 +48,30 @@ for (const [name, policy, messages] of reasons) {
       assert.deepEqual(results, [true, false, true]);
     });
   }
+}
+
+const failures: Readonly<Record<string, (life: Backlog) => void>> = {
+  nothing: () => {},
+  'its link': (life) => life.world.network.breakLink(life.leader.name, life.others[0]!.name, true),
+  'the leader': (life) => life.leader.kill(),
+};
+
+for (const [name, fail] of Object.entries(failures)) {
+  test(`rule 67: a worker can acknowledge its job and publish it again at once, while ${name} fails`, async () => {
+    const life = await Backlog.begin({ ...QUORUM, policy: { 'message-deduplication': true } }, 0, 3, false);
+    const node = life.others[0]!;
+    const results: boolean[] = [];
+    const onPublishDone = (_token: number, isAccepted: boolean): void => void results.push(isAccepted);
+    const publisher = life.connect(node).session.createPublisher({ onPublishDone, onPublisherFlow() {} }, 1);
+    const route = publisher.route('', 'jobs');
+    assert.ok(!(route instanceof Refusal));
+    publisher.publish(route, keyed('jobs', 'a'), 1);
+    const worker = await life.read(node, 1);
+    await life.world.live(100);
+    fail(life);
+    worker.settleAll();
+    publisher.publish(route, keyed('jobs', 'a'), 2);
+    await life.until(() => results.length === 2);
+    assert.deepEqual(results, [true, true]);
+  });
 }

@@ -30,7 +30,16 @@ const ORDERS = {
   ],
   'node/broker/queue/': [
     ...['registry.ts', 'local-queue.ts', 'unusable-queue.ts', 'inspection/', 'delivery/', 'lifecycle/', 'contents/'],
-    ...['dead-letters/', 'groups/', 'requeue/', 'set-aside/', 'publishes/', 'bound-planner.ts', 'consumers/'],
+    ...[
+      'deduplication/',
+      'dead-letters/',
+      'groups/',
+      'requeue/',
+      'set-aside/',
+      'publishes/',
+      'bound-planner.ts',
+      'consumers/',
+    ],
     ...['contents-owner.ts', 'lanes/', 'context.ts', 'live-queue.ts', 'queue.ts', 'stream-types.ts', 'settings/'],
     ...['budgets/', 'collections/'],
   ],

@@ -6,7 +6,7 @@
 import { type FieldValue, findField } from '../../../proto/amqp091/field-table.ts';
 import type { Properties } from '../../../proto/amqp091/properties.ts';
 import { Address } from '../../../proto/entry/address.ts';
-import { joinedMessage, type Message } from '../../../proto/entry/message.ts';
+import { IfDuplicate, joinedMessage, type Message } from '../../../proto/entry/message.ts';
 import { notFound } from '../../broker/base/names.ts';
 import { preconditionFailed, Refusal } from '../../broker/base/refusal.ts';
 import { PublishResult, type Route, type Session } from '../../broker/front-end/session.ts';
@@ -62,6 +62,7 @@ export class TransferTarget {
     const destination = this.destinationOf(peeked, properties);
     if (destination === null) return null;
     const message = messageOf(destination.address, peeked, properties, body);
+    message.ifDuplicate = IfDuplicate.keep;
     return this.confirmed.publisher.wouldRoute(destination.route, message)
       ? { route: destination.route, message }
       : null;

@@ -18,6 +18,8 @@ export interface ClientCapabilities {
   readonly consumerCancelNotify: boolean;
   readonly connectionBlocked: boolean;
   readonly authenticationFailureClose: boolean;
+  /** The client is a shovel, which repeats each message that gets a nack. So its duplicates are confirmed. */
+  readonly confirmedDuplicates: boolean;
 }
 
 export interface ChannelHost {

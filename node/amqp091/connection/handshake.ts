@@ -218,14 +218,17 @@ function refusedText(mechanism: string): string {
 function capabilitiesOf(properties: FieldTable): ClientCapabilities {
   const value = findField(properties, 'capabilities');
   const table = value !== null && value.t === 'F' ? value.v : EMPTY_TABLE;
-  const can = (name: string): boolean => {
-    const flag = findField(table, name);
+  const name = findField(properties, 'connection_name');
+  const can = (capability: string): boolean => {
+    const flag = findField(table, capability);
     return flag !== null && flag.t === 't' && flag.v;
   };
   return {
     consumerCancelNotify: can('consumer_cancel_notify'),
     connectionBlocked: can('connection.blocked'),
     authenticationFailureClose: can('authentication_failure_close'),
+    // RabbitMQ's shovels are known only by the name of their connection.
+    confirmedDuplicates: can('confirmed_duplicates') || (name?.t === 'S' && name.v.startsWith('Shovel ')),
   };
 }
 

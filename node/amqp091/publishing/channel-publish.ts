@@ -13,7 +13,7 @@ import { decodeMethod } from '../../../proto/amqp091/method-codec.ts';
 import { MethodId } from '../../../proto/amqp091/methods.generated.ts';
 import { ownBytes } from '../../../proto/base/copy-bytes.ts';
 import type { Address } from '../../../proto/entry/address.ts';
-import { type Message, NO_PARTS } from '../../../proto/entry/message.ts';
+import { IfDuplicate, type Message, NO_PARTS } from '../../../proto/entry/message.ts';
 import { Undecided } from '../../access/access.ts';
 import type { PeerBlock } from '../../broker/alarms/peer-alarms.ts';
 import { Refusal } from '../../broker/base/refusal.ts';
@@ -64,6 +64,8 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
   /** Only publishes after this token are answered to the client. Set by confirm.select and by each tx.commit. */
   private tokenBase = 0;
   private isConfirmHeld = false;
+  /** Outside transactions. */
+  private ifDuplicate: number = IfDuplicate.drop;
   /** Bytes of the message that has arrived only in part. */
   private unfinishedBytes = 0;
 
@@ -240,6 +242,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
       this.transaction.addPublish(cached.route, message, cached.isMandatory);
       return;
     }
+    message.ifDuplicate = this.ifDuplicate;
     const result = this.publisher.publish(cached.route, message, ++this.lastToken);
     if (result === PublishResult.unroutable) this.onUnroutable(message, cached.isMandatory);
     else if (result === PublishResult.rejected && this.publisher.refusal) {
@@ -305,6 +308,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
     if (this.mode === 'confirm') return;
     const { host, number, counters } = this.channel;
     this.mode = 'confirm';
+    if (!host.capabilities.confirmedDuplicates) this.ifDuplicate = IfDuplicate.refuse;
     this.tokenBase = this.lastToken;
     this.confirms = new Confirms(number, host.outbox, host.turn, counters, this);
   }
@@ -330,6 +334,8 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
     this.tokenBase = this.lastToken;
     const { publishes, settles } = transaction.take();
     commit.setSettles(settles);
+    // A worker may replace its job by one with the same key. The publish comes first, but must not be dropped.
+    if (settles.length > 0) for (const { message } of publishes) message.ifDuplicate = IfDuplicate.keepIfDelivered;
     const isStored =
       settles.length > 0 || publishes.some(({ route, message }) => this.publisher.mayStore(route, message));
     const copyCount = publishes.reduce((sum, { route }) => sum + route.queueCount, 0);

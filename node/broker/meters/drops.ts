@@ -20,6 +20,7 @@ export const DROPS = {
   expired: { counter: 'droppedExpired', text: 'expired', isIntended: true },
   maxlen: { counter: 'droppedHead', text: 'pushed out by a length limit', isIntended: true },
   refused: { counter: 'droppedRefused', text: 'refused at a length limit', isIntended: true },
+  duplicate: { counter: 'droppedDuplicate', text: 'duplicates of a message in the queue', isIntended: true },
   purged: { counter: 'droppedPurged', text: 'purged', isIntended: true },
   removed: { counter: 'droppedRemoved', text: 'deleted or moved away by an operator', isIntended: true },
   queue_expired: { counter: 'droppedUnused', text: 'in a queue that has expired', isIntended: true },

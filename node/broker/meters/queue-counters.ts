@@ -24,6 +24,7 @@ export class QueueCounters {
   droppedExpired = 0;
   droppedHead = 0;
   droppedRefused = 0;
+  droppedDuplicate = 0;
   droppedPurged = 0;
   droppedRemoved = 0;
   droppedUnused = 0;

@@ -1,6 +1,7 @@
 /** What `Contents` and its parts ask of their queue. */
 import type { CheckedQueue } from '../../../proto/base/invariant.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import type { PositionMap } from './collections/position-map.ts';
 import type { ReadyLane } from './lanes/ready-lane.ts';
 import type { Queue } from './queue.ts';
 
@@ -20,6 +21,9 @@ export interface LogRequest {
 
 export interface ContentsOwner extends Queue, CheckedQueue {
   readonly unsettledCount: number;
+  readonly unsettled: { all(): Iterable<{ readonly items: PositionMap }> };
+  readonly released: { readonly isRequeuing: boolean };
+  readonly waiters: { askAtEnd(): void };
   /** Schedules `flush` for the end of this turn. */
   wake(): void;
   /** Delivers as much as possible. Returns true if all ready messages were offered to the consumers. */

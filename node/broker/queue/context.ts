@@ -120,4 +120,6 @@ export interface QueueMemoryLimits {
   readonly windowBytesMax: number;
   /** Publishers are paused when this many bytes wait for the disk. */
   readonly unwrittenBytesMax: number;
+  /** Replaces `KEYS_MAX` of deduplication, in tests. */
+  readonly keysMax?: number;
 }

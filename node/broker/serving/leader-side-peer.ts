@@ -85,6 +85,11 @@ export class LeaderSidePeer implements QueueRequestHandler, HoldingNode, Publish
   private readonly publishers = new Map<number, LeaderSidePublisher>();
   private readonly holders = new LeaderSideHolders(this);
   private readonly settles = new Map<number, SettleAnswers>();
+  /**
+   * By queue: the publishes that wait for the node's repeated settles, which follow them on a new link. Only for queues
+   * with deduplication, where an earlier acknowledgement may have freed the key (rule 67).
+   */
+  private readonly behindSettles = new Map<number, (() => void)[]>();
   private isKeeping: boolean;
   /** Null while there is a link. */
   private detachedAtMs: number | null = null;
@@ -129,13 +134,18 @@ export class LeaderSidePeer implements QueueRequestHandler, HoldingNode, Publish
     if (this.detachedAtMs !== null) this.gaps.add(this.detachedAtMs, this.gapEndMs);
     this.detachedAtMs = null;
     this.context()?.deadlines.set(this, Number.POSITIVE_INFINITY);
-    for (const holder of this.holders.all()) holder.isAttached = false;
+    this.behindSettles.clear();
+    for (const holder of this.holders.all()) {
+      holder.isAttached = false;
+      if (holder.queue.settings?.isDeduplicated === true) this.behindSettles.set(holder.queue.id, []);
+    }
   }
 
   detach(): void {
     this.endAsker();
     this.carrier = null;
     this.settles.clear(); // the node resends its settles with the same numbers
+    this.behindSettles.clear();
     this.context()?.leaderships.forgetAsker(this);
     for (const holder of this.holders.all()) {
       holder.isAttached = false;
@@ -164,6 +174,7 @@ export class LeaderSidePeer implements QueueRequestHandler, HoldingNode, Publish
     this.context()?.deadlines.set(this, Number.POSITIVE_INFINITY);
     this.holders.dropAll();
     this.publishers.clear();
+    this.behindSettles.clear();
   }
 
   /** Called when the node is down but may return. Only holders whose work moves to another node are released. */
@@ -196,6 +207,7 @@ export class LeaderSidePeer implements QueueRequestHandler, HoldingNode, Publish
   forgetQueue(queueId: number): void {
     this.publishers.delete(queueId);
     this.settles.delete(queueId);
+    this.behindSettles.delete(queueId);
     this.forgetHolders(queueId);
   }
 
@@ -220,6 +232,10 @@ export class LeaderSidePeer implements QueueRequestHandler, HoldingNode, Publish
   // Requests
 
   onPublish(queueId: number, sequence: number, isRepeated: boolean, message: Message, isRedelivered: boolean): void {
+    if (this.behindSettles.size > 0 && this.behindSettles.has(queueId)) {
+      this.publishLater(queueId, sequence, isRepeated, message, isRedelivered);
+      return;
+    }
     message.isRepeated = isRedelivered; // rule 22 may have set the flag for another queue
     if (queueId === REPLY_QUEUE_ID) {
       if (sequence > this.lastReply) this.context()?.onReply(message);
@@ -236,6 +252,13 @@ export class LeaderSidePeer implements QueueRequestHandler, HoldingNode, Publish
     const publisher = this.publishers.get(queueId) ?? this.addPublisher(queue, sequence, isRepeated);
     const leadership = this.context()!.leaderships.find(queueId);
     if (publisher.admit(message, sequence, isRepeated, leadership)) publisher.publish(queue, message, sequence);
+  }
+
+  private publishLater(...call: Parameters<LeaderSidePeer['onPublish']>): void {
+    const [queueId, , , message] = call;
+    message.retain();
+    message.own();
+    this.behindSettles.get(queueId)!.push(() => this.onPublish(...call));
   }
 
   private addPublisher(queue: LiveQueue, firstSequence: number, isRepeated: boolean): LeaderSidePublisher {
@@ -428,13 +451,18 @@ export class LeaderSidePeer implements QueueRequestHandler, HoldingNode, Publish
    * @param queueId 0 for all queues without replicas
    */
   private onResumed(queueId: number): void {
+    const hasNoRoster = (id: number): boolean => this.leading(id) === null;
+    for (const id of queueId === 0 ? [...this.behindSettles.keys()].filter(hasNoRoster) : [queueId]) {
+      const publishes = this.behindSettles.get(id) ?? [];
+      this.behindSettles.delete(id);
+      for (const publish of publishes) publish();
+    }
     if (queueId !== 0) {
       this.holders.resume(this.holders.ofQueue(queueId));
       this.publishers.get(queueId)?.onResumed();
       this.leading(queueId)?.onResumed(this.nodeId);
       return;
     }
-    const hasNoRoster = (id: number): boolean => this.leading(id) === null;
     this.holders.resume([...this.holders.all()].filter((holder) => hasNoRoster(holder.queue.id)));
     for (const [id, publisher] of this.publishers) if (hasNoRoster(id)) publisher.onResumed();
   }

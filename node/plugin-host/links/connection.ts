@@ -35,6 +35,8 @@ const CAPABILITIES = {
   'basic.nack': true,
   'connection.blocked': true,
   authentication_failure_close: true,
+  // Another Warren then confirms a duplicate. The flow would take a nack for a full queue, and repeat the message.
+  confirmed_duplicates: true,
 };
 
 export class LinkConnection implements FrameSink, SocketListener, OutboxOwner {

@@ -91,7 +91,8 @@ export class Flow implements api.Flow, IntakeUser, OutletUser<Held> {
       this.onStarted = resolve;
     });
     this.intake = new Intake(source, options, this);
-    this.outlet = typeof to === 'string' ? new QueueOutlet(run, to, this) : new ChannelOutlet(to, options, this);
+    this.outlet =
+      typeof to === 'string' ? new QueueOutlet(run, to, options, this) : new ChannelOutlet(to, options, this);
     for (const name of ['forwarded', 'refused', 'unroutable', 'skipped']) run.count(name, 0);
     this.watch();
   }

@@ -4,7 +4,7 @@ import { methodFrame, writeBodyFrame, writeHeaderFrame } from '../../../proto/am
 import type { BasicDeliver, BasicReturn } from '../../../proto/amqp091/methods.generated.ts';
 import { errorText } from '../../../proto/base/error-text.ts';
 import { Address } from '../../../proto/entry/address.ts';
-import type { Message } from '../../../proto/entry/message.ts';
+import { IfDuplicate, type Message } from '../../../proto/entry/message.ts';
 import type { QueueDestination } from '../../broker/exchange/binding.ts';
 import { MessageValidator } from '../../broker/publishing/message-validator.ts';
 import type * as api from '../../plugin-api/index.ts';
@@ -223,9 +223,11 @@ export class QueueOutlet<Item extends Outgoing> implements Outlet<Item> {
   private readonly user: OutletUser<Item>;
   private readonly writer: TaskWriter;
   private readonly validator = new MessageValidator('rmq-internal', ['impersonator']);
+  private readonly ifDuplicate: number;
   private address = new Address('', '');
 
-  constructor(run: TaskRun, queue: string, user: OutletUser<Item>) {
+  constructor(run: TaskRun, queue: string, options: api.Forwarding, user: OutletUser<Item>) {
+    this.ifDuplicate = options.keepsDuplicates === true ? IfDuplicate.keep : IfDuplicate.drop;
     this.run = run;
     this.queue = queue;
     this.user = user;
@@ -263,7 +265,10 @@ export class QueueOutlet<Item extends Outgoing> implements Outlet<Item> {
     if (this.address.routingKey !== routingKey || this.address.exchange !== exchange) {
       this.address = new Address(exchange, routingKey);
     }
-    return this.validator.admitParts(this.address, properties, parts.length === 1 ? parts[0]! : Buffer.concat(parts));
+    const body = parts.length === 1 ? parts[0]! : Buffer.concat(parts);
+    const message = this.validator.admitParts(this.address, properties, body);
+    message.ifDuplicate = this.ifDuplicate;
+    return message;
   }
 
   private readonly isOpen = (): boolean => this.writer.isFlowOpen && this.run.mayAct();

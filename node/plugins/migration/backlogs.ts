@@ -261,6 +261,7 @@ export class Backlogs {
       ackMode: 'on-confirm',
       prefetch: destination.prefetch ?? PREFETCH,
       isRouteRequired: true,
+      keepsDuplicates: true,
       change: (message) => {
         backlog.taken++;
         backlog.ready = Math.max(0, backlog.ready - 1);

@@ -60,6 +60,7 @@ export async function runBridge(task: api.Task, config: Config, phase: () => Bri
       // An application that arrives is served first, until the next count finds it.
       arguments: { 'x-priority': -1 },
       isRouteRequired: true,
+      keepsDuplicates: true,
       onForwarded: (count: number) => {
         window.count += count;
       },

@@ -124,6 +124,7 @@ export function acceptedBy(version: string, item: Item): readonly Item[] {
   if (!isObject(policy) || !isObject(policy['definition'])) return [item];
   const isFrom = (least: string): boolean => version.localeCompare(least, 'en', { numeric: true }) >= 0;
   const accepted = Object.entries(policy['definition']).filter(([key, value]) => {
+    if (key === 'message-deduplication') return false;
     if (WORK_KEYS.has(key)) return isFrom('4.3') && /^delayed-retry-(type|min|max)$/.test(key);
     return isFrom('4') ? !key.startsWith('ha-') : key !== 'delivery-limit' || value !== -1;
   });

@@ -40,6 +40,7 @@ class ReplicatedLog implements QueueLog, LogPositions {
   }
 
   appendDeferredTransient(): void {}
+  appendEarlierSettles(): void {}
 
   requeue(): void {}
 

@@ -80,7 +80,10 @@ const cases: readonly (readonly [kind: keyof typeof KINDS, policy: object, table
     ['classic', { 'alternate-exchange': 'x' }, {}, /for exchanges/],
     ['classic', {}, { 'x-ha-policy': 'all' }, /only a policy can mirror/],
     ['classic', {}, { 'message-ttl': 1 }, /^message-ttl: it is not a known argument$/],
-    ['classic', {}, { 'x-message-deduplication': true }, /use an exchange/],
+    ['classic', {}, { 'x-message-deduplication': true }, null],
+    ['quorum', { 'x-message-deduplication': true, 'message-deduplication': true }, {}, null],
+    ['classic', {}, { 'x-message-deduplication': 'true' }, /expected true or false/],
+    ['stream', {}, { 'x-message-deduplication': true }, /streams .* do not support it/],
   ];
 
 for (const [kind, policy, table, expected] of cases) {

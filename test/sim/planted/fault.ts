@@ -14,6 +14,7 @@ export type Catcher =
         | 'deferrals'
         | 'isolation'
         | 'jobs'
+        | 'keys'
         | 'moves'
         | 'replicas'
         | 'tasks'

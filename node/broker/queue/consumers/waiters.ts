@@ -15,6 +15,7 @@ import type { HolderId, Queue, QueueReplySink } from '../queue.ts';
 export const QUESTION_MS_MAX = 5000;
 
 export interface GetQueue extends Queue {
+  readonly contents: { readonly hasWaitingPublishes: boolean };
   /** Tries to answer a basic.get. Returns false if the next message must be read from disk first. */
   tryGet(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): boolean;
 }
@@ -47,7 +48,7 @@ export class Waiters implements LogBarrier, DeadlineItem {
   private gets = new RingQueue<WaitingGet>();
   private readonly barriers = new LazyMap<number, WaitingBarrier>();
   private nextBarrier = 1;
-  /** Questions that came while the queue was being deleted. */
+  /** Questions that came while the queue was being deleted, or while publishes waited for its keys. */
   private atEnd: { readonly sink: QueueReplySink; readonly question: DeferredQuestion }[] = [];
   /** True while a deferred question is being answered. The question must not wait again for later publishes. */
   isAnswering = false;
@@ -106,12 +107,16 @@ export class Waiters implements LogBarrier, DeadlineItem {
     question: Omit<DeferredQuestion, 'untilMs'>,
     nowMs: number,
   ): void {
+    if (this.queue.contents.hasWaitingPublishes) {
+      this.addAtEnd(sink, question, nowMs); // they are not in the log yet
+      return;
+    }
     const untilMs = nowMs + QUESTION_MS_MAX;
     this.wait(log, { sink, token, question: { ...question, untilMs } });
     if (this.deadlineIndex === -1) this.deadlines.set(this, untilMs);
   }
 
-  /** Calls `question.ask` when the running deletion has succeeded or failed, or after the time limit. */
+  /** Calls `question.ask` at `askAtEnd`, when a deletion or the wait for the keys has ended, or after the time limit. */
   addAtEnd(sink: QueueReplySink, question: Omit<DeferredQuestion, 'untilMs'>, nowMs: number): void {
     const untilMs = nowMs + QUESTION_MS_MAX;
     this.atEnd.push({ sink, question: { ...question, untilMs } });
@@ -156,7 +161,9 @@ export class Waiters implements LogBarrier, DeadlineItem {
     this.atEnd = this.atEnd.filter(({ question }) => question.untilMs > monotonicMs);
     const [next] = this.atEnd;
     if (next !== undefined) this.deadlines.set(this, next.question.untilMs);
+    this.isAnswering = true;
     for (const { sink, question } of late) if (sink.hasLostLink !== true) question.ask();
+    this.isAnswering = false;
     for (const [barrier, { question }] of [...this.barriers.entries()]) {
       if (question === null) continue;
       if (question.untilMs > monotonicMs) {

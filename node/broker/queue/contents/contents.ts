@@ -21,6 +21,7 @@ import type { ContentsOwner } from '../contents-owner.ts';
 import type { QueueContext } from '../context.ts';
 import { inheritCount } from '../dead-letters/carried-count.ts';
 import { type DeadLetterOwner, PendingDeadLetters } from '../dead-letters/pending-dead-letters.ts';
+import { type DeduplicatedContents, Deduplication } from '../deduplication/deduplication.ts';
 import { Groups, type GroupsOwner } from '../groups/groups.ts';
 import { contentOf, InTransit } from '../lanes/in-transit.ts';
 import { laneOf, ReadyLanes } from '../lanes/ready-lanes.ts';
@@ -44,7 +45,9 @@ import { Eviction } from './eviction.ts';
 /** Maximum number of purged messages that are settled in one turn. */
 const PURGED_PER_TURN_MAX = 16_384;
 
-export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwner, GroupsOwner, RequeuerOwner {
+export class Contents
+  implements QueueLogListener, ContentWaiter, DeadLetterOwner, GroupsOwner, RequeuerOwner, DeduplicatedContents
+{
   readonly lanes: ReadyLanes;
   readonly inTransit = new InTransit();
   readonly pendingDeadLetters: PendingDeadLetters;
@@ -58,6 +61,7 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
   readonly boundPlanner: BoundPlanner | null;
   /** These are null until they are needed. */
   groups: Groups | null = null;
+  deduplication: Deduplication | null = null;
   aside: SetAside | null = null;
   delayed: Delayed | null = null;
   backupWatches: BackupWatches | null = null;
@@ -165,13 +169,17 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
     return this.ownNext++;
   }
 
-  configure(settings: QueueSettings, policy: EffectivePolicy): void {
+  configure(wanted: QueueSettings, policy: EffectivePolicy): void {
+    const isEarly = wanted.isDeduplicated && !this.context.cluster.hasFeature('queue_deduplication');
+    const settings = isEarly ? { ...wanted, isDeduplicated: false } : wanted;
     if (this.settings.retry !== null && settings.retry === null) this.requeuer.releaseAll();
     const former = this.settings.groups;
     if (this.groups !== null) this.groups.configure(settings.groups, former);
     else if (settings.groups !== null) {
       this.groups = new Groups(this, this.queue, settings.groups, this.context.hashSeed, former === null);
     }
+    if (settings.isDeduplicated) this.deduplication ??= new Deduplication(this, this.queue, this.context);
+    else this.deduplication?.forgetKeys();
     this.settings = settings;
     this.countsReturns = this.typeRules.countsReturns(settings);
     this.lanes.setPriorities(settings.behaviour.priorities);
@@ -186,12 +194,18 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
    * inline the constructor of the item, which adds 5 % to the instructions of a fanout.
    */
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome {
-    const { eviction } = this;
+    const { eviction, deduplication } = this;
     const { messageTtlMs, overflow } = this.settings;
     const { bodyBytes } = message;
     if (canRefusePublishes(this.settings) && this.boundPlanner?.isHandingOver === true) return PublishOutcome.moved;
     if (this.flow.isFull) this.pausePublisher(sink);
+    if (deduplication?.holdsBack(message, sink, token) === true) return PublishOutcome.pending;
     if (message.isIdempotent && this.duplicates.has(message)) return this.duplicates.confirm(sink, token);
+    if (deduplication !== null) {
+      const outcome = deduplication.check(message, sink, token);
+      if (outcome !== null) return outcome === 'full' ? eviction.refuse(message, this.knownDuplicates) : outcome;
+      this.positions?.appendEarlierSettles(); // one of them may have freed this key
+    }
     if (eviction.limits.isSet && overflow !== 'drop-head' && !message.isRestored && eviction.wouldOverflow(bodyBytes)) {
       return eviction.refuse(message, this.knownDuplicates);
     }
@@ -205,6 +219,7 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
     const { epoch, timeMs } = this;
     const item = new QueuedMessage(epoch, position, message, lane, isPersistent, bodyBytes, timeMs, expiresAtMs);
     if (message.isRepeated) item.isRepeated = item.isRedelivered = true;
+    deduplication?.onAdded(position, message);
     if (message.deaths > 0 && this.countsReturns) inheritCount(item, message, this.settings);
     const isDeferred = this.take(item);
     if (isPersistent) {
@@ -257,8 +272,14 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
     return this.readyAfterCommit === null || this.readyAfterCommit.count === 0;
   }
 
+  /** True while publishes wait until the queue has read the keys of its messages. */
+  get hasWaitingPublishes(): boolean {
+    return this.deduplication?.hasWaiting === true;
+  }
+
   /** True if messages are expected to become deliverable shortly, by their own commit or that of a bound. */
   get isCommitting(): boolean {
+    if (this.hasWaitingPublishes) return true;
     return (!this.isAllReady || this.boundPlanner?.awaitsOpenBound === true) && this.positions?.isFlowing === true;
   }
 
@@ -325,6 +346,7 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
       this.persistentBytes -= item.bodyBytes;
     }
     this.groups?.onFinished(item);
+    this.deduplication?.onLeft(item);
     const state = item.storeState;
     if (state === StoreState.none) return;
     this.log.settle(item);
@@ -355,6 +377,7 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
       return;
     }
     this.groups?.onDeath(item);
+    this.deduplication?.onLeft(item); // already now, because the dead letter may come back to this queue
     if (item.storeState === StoreState.pending) this.positions?.appendDeferredTransient(); // a dead letter waits for the commit
     this.pendingDeadLetters.add(item, reason, annotations);
   }
@@ -397,6 +420,8 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
     copy.isRedelivered = true;
     copy.isRepeated = item.isRepeated;
     copy.dueAtMs = item.dueAtMs;
+    this.deduplication?.onLeft(item);
+    this.deduplication?.onAdded(position, message);
     this.take(copy);
     if (copy.dueAtMs !== 0) {
       this.log.requeue(copy);
@@ -441,6 +466,11 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
     }
   }
 
+  outsideLanes(): QueuedMessage[] {
+    const copying = [...this.inTransit.values()].filter((item) => this.pendingCopies?.has(item) === true);
+    return [...copying, ...(this.aside?.values() ?? []), ...(this.readyAfterCommit?.values() ?? [])];
+  }
+
   /** Forgets the dead letters and the messages that wait for their copy, without settling them. */
   forgetInTransit(): void {
     this.inTransit.clear();
@@ -477,6 +507,7 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
   purge(): number {
     this.requeuer.forgetLoop();
     this.groups?.onPurge();
+    this.deduplication?.forgetKeys();
     const inMemory = this.takeAllAside();
     const onDisk = this.lanes.purge(this.log, inMemory);
     const count = onDisk.count + inMemory.length;
@@ -508,6 +539,7 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
 
   /** Applies expiry (at the head only, behaviour 129) and the length limits. Call it after consumers were served. */
   endTurn(): void {
+    this.deduplication?.endTurn();
     this.eviction.expire();
     if (this.eviction.limits.isSet) this.eviction.enforceLimits();
     this.pendingDeadLetters.nextTurn();
@@ -524,7 +556,8 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
     const { flow, lanes, log } = this;
     if (lanes.isOverWindow && !flow.isPausedForConsumers) this.positions?.appendDeferredTransient();
     const hasUnwritten = !this.pendingConfirms.isEmpty || lanes.isOverWindow;
-    const unwrittenBytes = hasUnwritten ? this.context.store.unwrittenBytes : 0;
+    const waitingBytes = this.deduplication?.waitingBytes ?? 0;
+    const unwrittenBytes = waitingBytes + (hasUnwritten ? this.context.store.unwrittenBytes : 0);
     const staying = lanes.isOverWindow ? lanes.stayingBytes : 0;
     const memoryBytes = lanes.memoryBytes - staying + (this.readyAfterCommit?.memoryBytes ?? 0);
     const readyBytes = lanes.bytes + lanes.count * MESSAGE_OVERHEAD_BYTES;
@@ -547,6 +580,7 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
   remove(): void {
     this.backupWatches?.onDeleted(this.queue.unsettledCount > 0);
     this.pendingConfirms.endAll();
+    this.deduplication?.end(PublishOutcome.gone);
     this.stopLeading();
     this.log.remove();
   }
@@ -556,6 +590,7 @@ export class Contents implements QueueLogListener, ContentWaiter, DeadLetterOwne
     this.boundPlanner?.stop();
     this.backupWatches?.stop();
     this.pendingConfirms.clear();
+    this.deduplication?.end(null);
     this.readyAfterCommit?.clear();
     this.flow.resumeAll(this.queue);
     this.forgetInTransit();

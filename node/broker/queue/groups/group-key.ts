@@ -109,7 +109,7 @@ export class GroupKey {
 }
 
 /** Returns the offset of a property's value, or -1 if the message does not have it. */
-function offsetOf({ bytes, propertiesStart, propertiesEnd }: Message, place: number): number {
+export function offsetOf({ bytes, propertiesStart, propertiesEnd }: Message, place: number): number {
   const flags = readFlags(bytes, propertiesStart, propertiesEnd);
   if ((flags & flagOf(place)) === 0) return -1;
   let at = propertiesStart + 2;
@@ -120,7 +120,7 @@ function offsetOf({ bytes, propertiesStart, propertiesEnd }: Message, place: num
 }
 
 /** Returns the value of a field that is a number, a timestamp or a boolean. Otherwise null. */
-function numberAt(bytes: Buffer, tagAt: number): number | bigint | null {
+export function numberAt(bytes: Buffer, tagAt: number): number | bigint | null {
   const at = tagAt + 1;
   switch (String.fromCharCode(bytes[tagAt]!)) {
     case 'b':

@@ -68,6 +68,13 @@ export class Gap {
     return this.count > 0 && position >= this.first && position <= this.last && !this.isExcluded(position);
   }
 
+  /** Returns the positions for which `has` is true. */
+  positions(): PositionSet {
+    const positions = PositionSet.of(this.count > 0 ? [this.first, this.last] : []);
+    if (this.excluded !== null) positions.removeAll(this.excluded);
+    return positions;
+  }
+
   get hasExclusions(): boolean {
     return this.excluded !== null;
   }

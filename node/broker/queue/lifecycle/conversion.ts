@@ -12,6 +12,7 @@ import { byPosition } from '../collections/ordered-ring.ts';
 import type { Unsettled } from '../consumers/unsettled.ts';
 import type { Contents } from '../contents/contents.ts';
 import type { ReadyLane } from '../lanes/ready-lane.ts';
+import { PublishOutcome } from '../queue.ts';
 
 /** Maximum number of messages in one slice from memory, and in one from each lane on disk. */
 const SLICE_COUNT_MAX = 1024;
@@ -22,6 +23,7 @@ const SLICE_BYTES_MAX = 1024 * 1024;
  * @param done called when all messages are on disk
  */
 export function carryTransient(contents: Contents, unsettled: Unsettled, carry: Carry, done: () => void): void {
+  contents.deduplication?.end(PublishOutcome.moved);
   const { log, aside, inTransit, nextPosition: end } = contents;
   const lanes = contents.lanes.all();
   const held = [...unsettled.all()].flatMap(({ items }) => [...items.values()]);

@@ -39,6 +39,7 @@ import {
 import { type Behaviour, selectedBehaviour } from './behaviour.ts';
 import {
   invalidWorkArguments,
+  isExemptFromWork,
   NO_WORK_SETTINGS,
   type WorkSettings,
   workArguments,
@@ -72,6 +73,8 @@ export interface QueueSettings extends WorkSettings {
   /** A classic queue has a limit only together with retries or groups. */
   readonly deliveryLimit: number | null;
   readonly consumerTimeoutMs: number | null;
+  /** x-message-deduplication: the queue stores no message whose key it holds. */
+  readonly isDeduplicated: boolean;
   readonly behaviour: Behaviour;
 }
 
@@ -111,8 +114,11 @@ const FILTER_SIZE = 'x-stream-filter-size-bytes';
 /** Maximum message TTL: about 4,400 years, because a message's deadline has 48 bits on disk. */
 const MESSAGE_TTL_MS_MAX = 2 ** 47;
 
-/** These have checks of their own: `checkWorkArguments`, and the filter size, which other types than streams ignore. */
-type CheckedApart = WorkKeyName | 'stream-filter-size-bytes';
+/**
+ * These have checks of their own: `checkWorkArguments`, and the filter size, which other types than streams ignore.
+ * Deduplication is neither checked nor compared, as in RabbitMQ's plugin. Earlier releases accepted any value too.
+ */
+type CheckedApart = WorkKeyName | 'stream-filter-size-bytes' | 'message-deduplication';
 
 /** In RabbitMQ's order, because the client gets the error for the first invalid argument. */
 const CHECKS: Readonly<Record<Exclude<KeySetBy<'argument'>, CheckedApart>, Check>> = {
@@ -142,13 +148,13 @@ const CHECKS: Readonly<Record<Exclude<KeySetBy<'argument'>, CheckedApart>, Check
 };
 
 /** Streams accept and ignore these. Imports accept any value, as earlier releases did. */
-const WORK_ARGUMENTS = [...WORK_KEYS.keys()].map(
+const LENIENT_ARGUMENTS = [...WORK_KEYS.keys(), 'message-deduplication'].map(
   (key): QueueArgument => ({ ...argument(key, anything), types: ['classic', 'quorum', 'stream'] }),
 );
 
 export const queueArguments: readonly QueueArgument[] = [
   ...Object.entries(CHECKS).map(([key, check]) => argument(key, check)),
-  ...WORK_ARGUMENTS,
+  ...LENIENT_ARGUMENTS,
 ];
 
 /** The arguments that a redeclaration compares, by the type of the existing queue, in RabbitMQ's order. */
@@ -311,12 +317,19 @@ export function effectiveSettings(
     waitsForCommit: isTrue(findField(table, 'x-committed-delivery')),
     deliveryLimit: deliveryLimit !== null && deliveryLimit < 0 ? null : deliveryLimit,
     consumerTimeoutMs: numberSetting(table, policy, 'x-consumer-timeout'),
+    isDeduplicated: isDeduplicated(definition, policy),
     behaviour,
     retry,
     groups,
     maxUnacked,
     rate,
   };
+}
+
+function isDeduplicated(definition: QueueDefinition, policy: EffectivePolicy): boolean {
+  const own = findField(definition.arguments, 'x-message-deduplication');
+  const value = own?.t === 't' ? own.v : (policy?.['message-deduplication'] ?? policy?.['x-message-deduplication']);
+  return value === true && !isExemptFromWork(definition);
 }
 
 /** Returns the stricter delivery limit of argument and policy: negative for unlimited, and null if neither has one. */
@@ -349,7 +362,7 @@ function argument(key: string, check: Check): QueueArgument {
 
 function namesFor(type: QueueTypeName): readonly string[] {
   return queueArguments
-    .filter((rule) => rule.types.includes(type) && !WORK_ARGUMENTS.includes(rule))
+    .filter((rule) => rule.types.includes(type) && !LENIENT_ARGUMENTS.includes(rule))
     .map(({ name }) => name);
 }
 

@@ -7,6 +7,6 @@
 import type { QueueSettings } from './arguments.ts';
 
 /** The length limits are not asked, because internal queues set only the overflow and then refuse by `admit`. */
-export function canRefusePublishes({ overflow }: QueueSettings): boolean {
-  return overflow !== 'drop-head';
+export function canRefusePublishes({ overflow, isDeduplicated }: QueueSettings): boolean {
+  return overflow !== 'drop-head' || isDeduplicated;
 }

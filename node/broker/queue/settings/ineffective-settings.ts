@@ -52,13 +52,13 @@ interface Rule {
 
 const ANY = /^/;
 const MIRRORING = /^ha-/;
+const DEDUPLICATION = /^(x-)?message-deduplication$/;
 const WORK = { test: (key: string) => WORK_KEYS.has(key) };
 const KNOWN_ARGUMENTS: ReadonlySet<string> = new Set([
   ...queueArguments.map(({ name }) => name),
   'x-committed-delivery',
   'x-consumer-disconnected-timeout',
   'x-internal-purpose',
-  'x-message-deduplication',
   'x-stream-filter-size-bytes',
 ]);
 
@@ -72,16 +72,16 @@ const RULES: readonly Rule[] = [
   { keys: ANY, when: ({ isArgument, key }) => !isArgument && isForExchanges(key), reason: 'it is for exchanges' },
   { keys: /^(queue-mode|queue-version|max-in-memory-.*)$/, reason: 'all queues use memory and disk in the same way' },
   { keys: /^consumer-disconnected-timeout$/, reason: 'the cluster decides when the node of a consumer is down' },
+
+  // Deduplication, retries, groups and limits of deliveries
   {
-    keys: /^message-deduplication$/,
-    when: ({ value }) => value !== false,
-    reason: 'use an exchange of that type',
+    keys: DEDUPLICATION,
+    when: ({ value }) => typeof value !== 'boolean',
+    reason: 'expected true or false',
     isSerious: true,
   },
-
-  // Retries, groups and limits of deliveries
   {
-    keys: WORK,
+    keys: { test: (key) => WORK.test(key) || DEDUPLICATION.test(key) },
     when: ({ queue }) => isExemptFromWork(queue),
     reason: 'streams and the queues of subscriptions do not support it',
     isSerious: true,
@@ -93,6 +93,7 @@ const RULES: readonly Rule[] = [
     isSerious: true,
   },
   waitingFor('work_queues', WORK, () => true),
+  waitingFor('queue_deduplication', DEDUPLICATION, ({ value }) => value === true),
   {
     keys: /^delayed-retry-(type|rejected)$/,
     when: ({ value, settings }) => value !== 'disabled' && value !== false && settings().retry === null,

@@ -3,7 +3,7 @@
  *
  *   accepted   all queues have confirmed it
  *   released   no queue matched
- *   rejected   a queue is full or unavailable; or, with an error, the message or its address is invalid
+ *   rejected   a queue is full, unavailable, or has a duplicate; or, with an error, the message or its address is invalid
  *
  * As in RabbitMQ, an error also ends the link, except for a wrong address behind the anonymous relay.
  */
@@ -13,6 +13,7 @@ import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import type { ValueReader } from '../../../../proto/amqp10/value-reader.ts';
 import { Descriptor } from '../../../../proto/amqp10/values.ts';
 import { resourceText } from '../../../../proto/base/resource-text.ts';
+import { IfDuplicate } from '../../../../proto/entry/message.ts';
 import { Undecided } from '../../../access/access.ts';
 import type { PeerBlock } from '../../../broker/alarms/peer-alarms.ts';
 import { Refusal } from '../../../broker/base/refusal.ts';
@@ -188,6 +189,7 @@ export class PublishingLink extends IncomingLink implements PublisherSink {
     const refusal = publisher.extraKeysRefusal(route, incoming.extraRoutingKeys);
     const message = refusal ?? incoming.toMessage(route.address, validator);
     if (message instanceof Refusal) throw message;
+    message.ifDuplicate = IfDuplicate.refuse;
     counters.publish++;
     if (deliveryId !== SETTLED) counters.publishToConfirm++;
     const result = publisher.publish(route, message, unconfirmed.lastTag + 1);

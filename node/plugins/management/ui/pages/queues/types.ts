@@ -43,6 +43,7 @@ export interface Queue extends QueueName, Readonly<Partial<Record<FigureName, nu
 export interface QueueDetails extends Queue {
   readonly consumer_details?: readonly Consumer[];
   readonly owner_pid_details?: { readonly name: string };
+  readonly drops?: { readonly duplicate?: number } | null;
   readonly messages_by_priority?: Readonly<Record<string, number>>;
   readonly idle_since?: string;
   readonly effective_policy_definition?: Readonly<Record<string, unknown>>;

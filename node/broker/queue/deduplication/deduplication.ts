@@ -1,0 +1,196 @@
+/**
+ * Keeps a queue with `x-message-deduplication` from storing a message whose key it already holds.
+ *
+ * The keys are collected when the first publish needs them: after a start, a failover, a new policy or a purge. That
+ * publish waits meanwhile, and so do all later ones, which must not overtake it.
+ *
+ * A duplicate is answered only when the message with its key is committed. Its publisher relies on that message, whether it
+ * gets a nack or a confirm. Source: replication rules 67 and 68.
+ */
+import { RingQueue } from '../../../../proto/base/ring-queue.ts';
+import { IfDuplicate, type Message } from '../../../../proto/entry/message.ts';
+import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
+import type { LogBarrier, QueueLog } from '../../../../storage/messages/message-store.ts';
+import type { QueueTypeMeters } from '../../meters/broker-meters.ts';
+import type { BoundPlanner } from '../bound-planner.ts';
+import type { ContentsOwner } from '../contents-owner.ts';
+import type { QueueContext } from '../context.ts';
+import type { ReadyLanes } from '../lanes/ready-lanes.ts';
+import { PublishOutcome, type PublishSink } from '../queue.ts';
+import type { QueueSettings } from '../settings/arguments.ts';
+import { HeldKeys } from './held-keys.ts';
+import { MessageKey } from './message-key.ts';
+
+/** Maximum number of keys of one queue. Their table then has 92 MB. */
+export const KEYS_MAX = 2_000_000;
+
+export interface DeduplicatedContents {
+  readonly settings: QueueSettings;
+  readonly lanes: ReadyLanes;
+  readonly log: QueueLog;
+  readonly meters: QueueTypeMeters;
+  readonly boundPlanner: BoundPlanner | null;
+  /** Returns the messages that are neither in a lane nor with a consumer, except dead letters. */
+  outsideLanes(): QueuedMessage[];
+  publish(message: Message, sink: PublishSink, token: number): PublishOutcome;
+}
+
+interface Publish {
+  readonly sink: PublishSink;
+  readonly token: number;
+}
+
+interface WaitingPublish extends Publish {
+  readonly message: Message;
+  /** The values that these fields had for this queue. The other queues of the message change them. */
+  readonly marks: Pick<Message, 'publisherId' | 'sequence' | 'isRepeated'>;
+}
+
+interface Duplicate extends Publish {
+  readonly outcome: PublishOutcome;
+}
+
+export class Deduplication implements LogBarrier {
+  /** The memory of the publishes that wait for the keys. */
+  waitingBytes = 0;
+  private readonly contents: DeduplicatedContents;
+  private readonly queue: ContentsOwner;
+  private readonly key: MessageKey;
+  private readonly keysMax: number;
+  /** Null until a publish needs them. */
+  private keys: HeldKeys | null = null;
+  private readonly waiting = new RingQueue<WaitingPublish>();
+  /** The message that `release` is publishing. */
+  private released: Message | null = null;
+  /** The duplicates that wait for the current barrier, and those that need the next one. */
+  private committing: Duplicate[] = [];
+  private readonly unanswered: Duplicate[] = [];
+
+  constructor(contents: DeduplicatedContents, queue: ContentsOwner, { hashSeed, limits }: QueueContext) {
+    this.contents = contents;
+    this.queue = queue;
+    this.key = new MessageKey(hashSeed);
+    this.keysMax = limits.keysMax ?? KEYS_MAX;
+  }
+
+  get hasWaiting(): boolean {
+    return this.waiting.length > 0;
+  }
+
+  private get isReady(): boolean {
+    return this.keys === null ? !this.contents.settings.isDeduplicated : !this.keys.isReading;
+  }
+
+  /** Returns true if the publish has to wait for the keys. It is then repeated, and its sink gets the outcome. */
+  holdsBack(message: Message, sink: PublishSink, token: number): boolean {
+    if (message === this.released) return false;
+    if (!this.hasWaiting && (this.isReady || !this.key.read(message))) return false;
+    const { publisherId, sequence, isRepeated } = message;
+    message.retain();
+    message.own();
+    this.waiting.push({ message, marks: { publisherId, sequence, isRepeated }, sink, token });
+    this.waitingBytes += message.memoryBytes;
+    return true;
+  }
+
+  /** Returns the outcome of a duplicate, `full` at the limit of keys, or null if the message may be stored. */
+  check(message: Message, sink: PublishSink, token: number): PublishOutcome | 'full' | null {
+    const { keys, key } = this;
+    if (keys === null || !key.read(message)) return null;
+    const position = keys.table.positionOf(key);
+    const { ifDuplicate } = message;
+    if (position < 0) return keys.isFull && ifDuplicate !== IfDuplicate.keep && !message.isRestored ? 'full' : null;
+    // Only the entries of a replicated log name their publishes.
+    if (message.isRepeated && this.contents.boundPlanner !== null && keys.table.hasOrigin(key)) {
+      return this.answer(sink, token, PublishOutcome.accepted);
+    }
+    if (ifDuplicate === IfDuplicate.keep || message.isRestored) return null;
+    if (ifDuplicate === IfDuplicate.keepIfDelivered && this.isDelivered(position)) return null;
+    this.contents.meters.onDrop(this.queue, 'duplicate', 1);
+    return this.answer(
+      sink,
+      token,
+      ifDuplicate === IfDuplicate.refuse ? PublishOutcome.rejected : PublishOutcome.accepted,
+    );
+  }
+
+  /** Call it for each message that gets a position. */
+  onAdded(position: number, message: Message): void {
+    this.keys?.add(position, message);
+  }
+
+  /** Frees the key of a message. It may be called twice. */
+  onLeft(item: QueuedMessage): void {
+    const { keys } = this;
+    keys?.remove(item);
+    if (keys?.isIncomplete === true && keys.table.size <= this.keysMax / 2) this.forgetKeys();
+  }
+
+  forgetKeys(): void {
+    this.keys?.stop();
+    this.keys = null;
+  }
+
+  endTurn(): void {
+    if (this.hasWaiting) this.serveWaiting();
+    if (this.committing.length === 0 && this.unanswered.length > 0) this.awaitCommit();
+  }
+
+  private serveWaiting(): void {
+    const { queue, contents } = this;
+    // Messages on their way back from a holder cannot be listed. Their return wakes the queue.
+    if (this.keys === null && !this.isReady && !queue.released.isRequeuing) {
+      const held = [...queue.unsettled.all()].flatMap(({ items }) => [...items.values()]);
+      const others = held.concat(contents.outsideLanes());
+      this.keys = new HeldKeys(queue, this.key, this.keysMax, contents.lanes.all(), others);
+    }
+    if (!this.isReady) return;
+    while (this.hasWaiting && this.isReady) this.release(this.waiting.shift()!);
+    queue.waiters.askAtEnd();
+    queue.wake();
+  }
+
+  private awaitCommit(): void {
+    this.committing = this.unanswered.splice(0);
+    const { boundPlanner, log } = this.contents;
+    // A successor may have freed the key, so a leader without witnesses asks its followers (rule 57).
+    if (boundPlanner?.isWitnessed === false) boundPlanner.probe(this);
+    else log.barrier(this, 0);
+  }
+
+  onBarrier(): void {
+    for (const { sink, token, outcome } of this.committing.splice(0)) sink.onPublished(this.queue, token, outcome);
+    if (this.unanswered.length > 0) this.queue.wake();
+  }
+
+  /** Answers all publishes that are not stored. @param outcome null if the next leader answers them */
+  end(outcome: PublishOutcome | null): void {
+    this.forgetKeys();
+    const publishes: Publish[] = [...this.committing.splice(0), ...this.unanswered.splice(0)];
+    while (this.hasWaiting) publishes.push(this.waiting.shift()!);
+    this.waitingBytes = 0;
+    if (outcome === null) return;
+    for (const { sink, token } of publishes) sink.onPublished(this.queue, token, outcome);
+    this.queue.waiters.askAtEnd();
+  }
+
+  private answer(sink: PublishSink, token: number, outcome: PublishOutcome): PublishOutcome {
+    const { isDurable, replication } = this.queue.definition;
+    if (!isDurable && replication === null) return outcome;
+    this.unanswered.push({ sink, token, outcome });
+    return PublishOutcome.pending;
+  }
+
+  private release({ message, marks, sink, token }: WaitingPublish): void {
+    this.waitingBytes -= message.memoryBytes;
+    this.released = Object.assign(message, marks);
+    const outcome = this.contents.publish(message, sink, token);
+    this.released = null;
+    if (outcome !== PublishOutcome.pending) sink.onPublished(this.queue, token, outcome);
+  }
+
+  private isDelivered(position: number): boolean {
+    for (const { items } of this.queue.unsettled.all()) if (items.get(position) !== null) return true;
+    return false;
+  }
+}

@@ -1,0 +1,88 @@
+/**
+ * The keys of the messages that a queue holds. They are not stored: the messages have them. So this object collects them
+ * from memory when it is created, and then reads the other messages from the log, in slices.
+ *
+ * The log may return a message that has left the queue, if its settle is not applied yet. Its key would stay for ever. So
+ * only positions that are still wanted count. Source: replication rule 67.
+ */
+import type { PositionSet } from '../../../../proto/base/position-set.ts';
+import type { Message } from '../../../../proto/entry/message.ts';
+import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
+import type { ContentsOwner } from '../contents-owner.ts';
+import type { ReadyLane } from '../lanes/ready-lane.ts';
+import { KeyTable } from './key-table.ts';
+import type { MessageKey } from './message-key.ts';
+
+export class HeldKeys {
+  readonly table = new KeyTable();
+  /** True if a key was left out because the table was full. */
+  isIncomplete = false;
+  private readonly queue: ContentsOwner;
+  private readonly key: MessageKey;
+  private readonly countMax: number;
+  /** By lane: the positions that must still be read. */
+  private readonly wanted = new Map<number, PositionSet>();
+  private readonly lanes: readonly ReadyLane[];
+
+  /** @param others the messages that are outside their lanes, and keep their keys */
+  constructor(
+    queue: ContentsOwner,
+    key: MessageKey,
+    countMax: number,
+    lanes: readonly ReadyLane[],
+    others: readonly QueuedMessage[],
+  ) {
+    this.queue = queue;
+    this.key = key;
+    this.countMax = countMax;
+    this.lanes = lanes;
+    for (const { lane, gap } of lanes) this.wanted.set(lane, gap.positions());
+    for (const { lane, position, message } of others.concat(...lanes.map((lane) => lane.list(0, Infinity)))) {
+      if (message === null) this.wanted.get(lane)!.add(position, position);
+      else this.add(position, message);
+    }
+    this.readNext();
+  }
+
+  get isReading(): boolean {
+    return this.wanted.size > 0;
+  }
+
+  /** True if no new key may enter. A key that was left out might be equal to it. */
+  get isFull(): boolean {
+    return this.isIncomplete || this.table.size >= this.countMax;
+  }
+
+  add(position: number, message: Message): void {
+    if (!this.key.read(message)) return;
+    if (this.table.size < this.countMax) this.table.add(position, this.key);
+    else this.isIncomplete = true;
+  }
+
+  remove({ lane, position }: QueuedMessage): void {
+    this.table.remove(position);
+    if (this.isReading) this.wanted.get(lane)?.remove(position, position);
+  }
+
+  /** Ends the reading. */
+  stop(): void {
+    this.wanted.clear();
+  }
+
+  private readNext(): void {
+    for (const [lane, wanted] of this.wanted) if (wanted.isEmpty || this.isIncomplete) this.wanted.delete(lane);
+    const lane = this.lanes.find((each) => this.wanted.has(each.lane));
+    if (lane === undefined) return;
+    const wanted = this.wanted.get(lane.lane)!;
+    this.queue.browse({
+      lane,
+      range: { from: wanted.first(0), until: wanted.last(wanted.rangeCount - 1) + 1 },
+      done: (slice) => {
+        if (slice === null || !this.isReading) return;
+        for (const { position, message } of slice.items) if (wanted.has(position)) this.add(position, message!);
+        wanted.remove(0, slice.next - 1);
+        this.readNext();
+      },
+    });
+  }
+}

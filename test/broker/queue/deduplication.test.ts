@@ -1,0 +1,262 @@
+/** A queue with x-message-deduplication: which messages are duplicates, and when a key is free again. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { KeyTable } from '../../../node/broker/queue/deduplication/key-table.ts';
+import { MessageKey } from '../../../node/broker/queue/deduplication/message-key.ts';
+import { PublishOutcome, SettleOutcome } from '../../../node/broker/queue/queue.ts';
+import { checkQueueArguments, checkQueueEquivalent } from '../../../node/broker/queue/settings/arguments.ts';
+import type { FieldValue } from '../../../proto/amqp091/field-table.ts';
+import { IfDuplicate, type Message, RESTORED_ID_MIN } from '../../../proto/entry/message.ts';
+import { Random } from '../../fuzz/core/random.ts';
+import { type BenchOptions, definitionOf, TestBench, tableOf } from '../../support/queues/test-bench.ts';
+import { keyed } from '../support/keyed.ts';
+
+const ON = { 'x-message-deduplication': true };
+const { accepted, rejected } = PublishOutcome;
+
+class Bench extends TestBench {
+  constructor(options: BenchOptions = {}) {
+    super({ ...options, arguments: { ...(options.policy === undefined && ON), ...options.arguments } });
+  }
+
+  /** Publishes without waiting. The returned function gives the outcome. */
+  send(message: Message): () => PublishOutcome | undefined {
+    const token = this.publisher.nextToken++;
+    const outcome = this.queue.publish(message, this.publisher, token);
+    return () => (outcome === PublishOutcome.pending ? this.publisher.outcomes.get(token) : outcome);
+  }
+
+  /** Returns the outcomes after all commits. */
+  offer(...messages: readonly (string | Message)[]): (PublishOutcome | undefined)[] {
+    const outcomes = messages.map((each) => this.send(typeof each === 'string' ? keyed('q', each) : each));
+    this.settle();
+    return outcomes.map((outcome) => outcome());
+  }
+
+  /** Gets the next message, and settles it unless `outcome` is null. */
+  take(outcome: SettleOutcome | null): void {
+    const { consumer, holder } = this.subscribe({ prefetch: 1 });
+    this.settle();
+    this.queue.cancel(holder, { onQueueReply() {} }, 0);
+    const { epoch, position } = consumer.deliveries[0]!;
+    if (outcome !== null) this.queue.settle(holder, epoch, position, outcome);
+    this.settle();
+  }
+
+  setPolicy(policy: Record<string, unknown>): void {
+    this.queue.onDefinition(this.queue.definition, policy);
+  }
+}
+
+const marked = (key: string, marks: Partial<Message>): Message => Object.assign(keyed('q', key), marks);
+const numbered = (count: number): string[] => Array.from({ length: count }, (_, index) => `${index}`.padEnd(200));
+const SMALL = { windowBytesMax: 4000 };
+
+test('a duplicate is refused and counted, and a message without the header always passes', () => {
+  const bench = new Bench();
+  assert.deepEqual(bench.offer('a', 'a', 'b', 'a'), [accepted, rejected, accepted, rejected]);
+  bench.publishAll('plain', 'plain');
+  assert.deepEqual(bench.drain(), ['a', 'b', 'plain', 'plain']);
+  assert.equal(bench.queue.counters.droppedDuplicate, 2);
+});
+
+test('every value is a key, and only numbers of different types can be equal', () => {
+  const text = (v: string): FieldValue => ({ t: 'S', v });
+  // biome-ignore format: each row has equal values
+  const rows: readonly (readonly FieldValue[])[] = [
+    [{ t: 'I', v: 42 }, { t: 'b', v: 42 }, { t: 'l', v: 42 }, { t: 'd', v: 42 }],
+    [{ t: 'I', v: -1 }, { t: 'l', v: -1 }],
+    [{ t: 'l', v: `${2n ** 60n}` }], [{ t: 'l', v: `${2n ** 60n + 1n}` }], [{ t: 'd', v: 4.2 }], [{ t: 'I', v: 1 }],
+    [{ t: 't', v: true }], [{ t: 'V' }], [{ t: 'A', v: [text('a')] }],
+    [text('42')], [text('')], [text('\0')], [text(`${'x'.repeat(999)}a`)], [text(`${'x'.repeat(999)}b`)],
+  ];
+  const bench = new Bench();
+  for (const row of rows) {
+    const outcomes = bench.offer(...[row[0]!, ...row].map((value) => keyed('q', value)));
+    assert.deepEqual(outcomes, [accepted, ...row.map(() => rejected)]);
+  }
+});
+
+const DEAD = { 'x-dead-letter-exchange': 'dead' };
+const RETRY = { 'x-delayed-retry-type': 'all', 'x-delayed-retry-min': 1000 };
+const QUORUM = { definition: { type: 'quorum' } } as const;
+const events: readonly (readonly [name: string, isFree: boolean, BenchOptions, act: (bench: Bench) => unknown])[] = [
+  ['an acknowledgement', true, {}, (bench) => bench.take(SettleOutcome.accept)],
+  ['a delivery without acknowledgement', true, {}, (bench) => bench.drain()],
+  ['a reject', true, {}, (bench) => bench.take(SettleOutcome.reject)],
+  ['a TTL', true, { arguments: { 'x-message-ttl': 50 } }, (bench) => bench.advance(60)],
+  ['a length limit', true, { arguments: { 'x-max-length': 1 } }, (bench) => bench.offer('b')],
+  ['a purge', true, {}, (bench) => bench.purge()],
+  [
+    'a dead letter that is still on its way',
+    true,
+    { arguments: DEAD },
+    (bench) => {
+      bench.deadLetters.isLate = true;
+      bench.take(SettleOutcome.reject);
+    },
+  ],
+  ['a delivery', false, {}, (bench) => bench.take(null)],
+  ['a purge while it is unacknowledged', false, {}, (bench) => [bench.take(null), bench.purge()]],
+  ['a requeue', false, {}, (bench) => bench.take(SettleOutcome.requeue)],
+  ['a requeue to the tail', false, QUORUM, (bench) => bench.take(SettleOutcome.requeue)],
+  ['a requeue to the tail and an ack', true, QUORUM, (bench) => [bench.take(SettleOutcome.requeue), bench.drain()]],
+  ['a delayed retry', false, { arguments: RETRY }, (bench) => bench.take(SettleOutcome.requeue)],
+  ['a crash', false, {}, (bench) => bench.restart()],
+];
+
+for (const [name, isFree, options, act] of events) {
+  test(`after ${name}, the key of a message is ${isFree ? 'free' : 'kept'}`, () => {
+    for (const isKnown of [true, false]) {
+      const bench = new Bench(options);
+      bench.offer('a');
+      if (!isKnown) bench.restart('stop'); // the keys are then collected after the event
+      bench.settle();
+      act(bench);
+      assert.deepEqual(bench.offer('a'), [isFree ? accepted : rejected], `keys known: ${isKnown}`);
+    }
+  });
+}
+
+test('rule 68: a duplicate is answered only when its original is on disk', () => {
+  const bench = new Bench();
+  bench.offer('other');
+  const outcomes = [keyed('q', 'a'), keyed('q', 'a'), marked('a', { ifDuplicate: IfDuplicate.drop })].map((each) =>
+    bench.send(each),
+  );
+  bench.turn();
+  assert.ok(outcomes.every((outcome) => outcome() === undefined));
+  bench.settle();
+  assert.deepEqual(
+    outcomes.map((outcome) => outcome()),
+    [accepted, rejected, accepted],
+  );
+  assert.deepEqual(bench.drain(), ['other', 'a']);
+});
+
+test('moved and restored duplicates are stored, and their key is free only after the last of them', () => {
+  const bench = new Bench();
+  const moved = marked('a', { ifDuplicate: IfDuplicate.keep });
+  const restored = marked('a', { publisherId: RESTORED_ID_MIN, sequence: 1 });
+  assert.deepEqual(bench.offer('a', moved, restored), [accepted, accepted, accepted]);
+  for (const outcome of [rejected, rejected, accepted]) {
+    bench.take(SettleOutcome.accept);
+    assert.deepEqual(bench.offer('a'), [outcome]);
+  }
+});
+
+test('a transaction that acknowledges may repeat the key of a delivered message, but not that of a ready one', () => {
+  const bench = new Bench();
+  bench.offer('a', 'b');
+  bench.take(null);
+  bench.offer(...['a', 'b'].map((key) => marked(key, { ifDuplicate: IfDuplicate.keepIfDelivered })));
+  assert.deepEqual(bench.drain(), ['b', 'a']);
+});
+
+for (const deliveryMode of [1, 2]) {
+  test(`a new policy finds the keys of a backlog on disk, and removes no duplicate (delivery mode ${deliveryMode})`, () => {
+    const bench = new Bench({ policy: null, limits: SMALL });
+    const keys = numbered(100);
+    for (const key of [...keys, ...keys]) bench.offer(keyed('q', key, { deliveryMode }));
+    assert.ok(bench.queue.status().inMemory < 20);
+    bench.setPolicy({ 'x-message-deduplication': true });
+    assert.deepEqual(new Set(bench.offer(...keys)), new Set([rejected]));
+    bench.setPolicy({});
+    assert.deepEqual(bench.offer(keys[0]!), [accepted]);
+    assert.equal(bench.drain().length, 201);
+  });
+}
+
+test('while the keys are read, publishes and requests keep their order, and consumers free keys', () => {
+  const bench = new Bench({ limits: SMALL });
+  const keys = numbered(5000);
+  bench.offer(...keys);
+  bench.restart();
+  const { consumer } = bench.subscribe({ isAutoAck: true });
+  bench.send(keyed('q', 'first'));
+  bench.publish('second');
+  assert.equal(
+    bench.ask((token) => bench.queue.counts(bench.replies, token)),
+    null,
+  );
+  bench.settle();
+  assert.equal([...bench.replies.replies.values()].at(-1)?.type, 'counts');
+  assert.deepEqual(consumer.bodies, [...keys, 'first', 'second']);
+  assert.deepEqual(new Set(bench.offer(...keys)), new Set([accepted]));
+});
+
+test('publishes that wait for the keys pause their publisher, and are answered if the queue is deleted', () => {
+  const bench = new Bench({ limits: { unwrittenBytesMax: 1000 } });
+  bench.offer('a');
+  bench.restart();
+  const outcomes = numbered(5).map((key) => bench.send(keyed('q', key)));
+  bench.turn();
+  bench.publish('more');
+  assert.deepEqual(bench.publisher.flow, [false]);
+  bench.queue.onDeleted();
+  assert.ok(outcomes.every((outcome) => outcome() === PublishOutcome.gone));
+});
+
+test('at the limit of keys, a new key is refused like a message for a full queue', () => {
+  const bench = new Bench({ limits: { keysMax: 4 } });
+  const dropping = marked('e', { ifDuplicate: IfDuplicate.drop });
+  assert.deepEqual(bench.offer('a', 'b', 'c', 'd', dropping).slice(3), [accepted, rejected]);
+  assert.equal(bench.publish('plain'), accepted);
+  bench.take(SettleOutcome.accept);
+  assert.deepEqual(bench.offer('e', 'f'), [accepted, rejected]);
+  assert.equal(bench.queue.counters.droppedRefused, 2);
+});
+
+test('a backlog beyond the limit of keys is kept, and none of its keys is accepted while it shrinks', () => {
+  const bench = new Bench({ limits: { ...SMALL, keysMax: 10 } });
+  const keys = numbered(40);
+  bench.offer(...keys.map((key) => marked(key, { ifDuplicate: IfDuplicate.keep })));
+  for (let left = keys.length; left > 1; left--) {
+    assert.deepEqual(bench.offer(keys.at(-1)!), [rejected]);
+    bench.take(SettleOutcome.accept);
+  }
+  assert.deepEqual(bench.offer('new'), [accepted]);
+  assert.deepEqual(bench.drain(), [keys.at(-1), 'new']);
+});
+
+test('the argument is neither checked nor compared, on any type of queue', () => {
+  const properties = { isDurable: true, isExclusive: false, isAutoDelete: false };
+  const tables = [{}, ON, { 'x-message-deduplication': false }, { 'x-message-deduplication': 'yes' }];
+  for (const type of ['classic', 'quorum', 'stream'] as const) {
+    for (const declared of tables) {
+      checkQueueArguments('q', '/', type, properties, tableOf(declared));
+      for (const again of tables)
+        checkQueueEquivalent(definitionOf({ type }, declared), properties, tableOf(again), true);
+    }
+  }
+});
+
+test('the table of keys agrees with a map while it grows and shrinks', () => {
+  const random = new Random(1, 1);
+  const table = new KeyTable();
+  const model = new Map<number, number>();
+  const keyOf = (value: number) => ({ a: Math.imul(value % 50, 0x9e3779b1), b: value, c: 0, origin: 0 });
+  for (let step = 0; step < 12_000; step++) {
+    const position = 2 ** 33 + random.below(400);
+    const value = random.below(300);
+    if (model.delete(position)) table.remove(position);
+    else if (step % 6000 < 2000) {
+      model.set(position, value);
+      table.add(position, keyOf(value));
+    }
+    const found = table.positionOf(keyOf(value));
+    assert.ok(found < 0 ? ![...model.values()].includes(value) : model.get(found) === value);
+    assert.equal(table.size, model.size);
+  }
+});
+
+test('each word of the hash spreads similar keys as chance would', () => {
+  const key = new MessageKey(7);
+  const words = [new Set<number>(), new Set<number>(), new Set<number>()] as const;
+  for (let i = 0; i < 20_000; i++) {
+    key.read(keyed('q', `document-${i}`));
+    for (const [index, word] of [key.a, key.b, key.c].entries()) words[index]!.add(word >>> 12);
+  }
+  // 20,000 random numbers of 20 bits have about 190 collisions.
+  for (const { size } of words) assert.ok(size > 19_740 && size < 19_880, String(size));
+});
