@@ -203,8 +203,8 @@ test('a message that looks like a command of the task is an ordinary message', a
   assert.deepEqual(await replayOf('forged', 'a'), ['kept']);
 });
 
-test('the queue argument x-message-deduplication causes a warning', async () => {
-  await channel.assertQueue('unique', { arguments: { [DEDUPLICATION]: true } });
+test('the queue argument x-message-deduplication causes a warning unless it is a boolean', async () => {
+  await channel.assertQueue('unique', { arguments: { [DEDUPLICATION]: 'true' } });
   assert.match(
     JSON.stringify(await api.ok('GET', '/api/nodes')),
     /queue 'unique'.*x-message-deduplication has no effect/,
