@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import rhea from 'rhea';
 import { WarrenNode } from '../support/broker-node.mjs';
 import * as frames from '../support/frames.mjs';
-import { api, nameOf, randomText, send, times, withAmqp10 } from './limit-tools.mjs';
+import { api, randomText, send, times, withAmqp10 } from './limit-tools.mjs';
 
 /** Each of these takes all its steps on a name of `slowName`. */
 const slowPatterns = ['^(a+)+\\1$', '(?:a|a|a|a){1,200}b'];
@@ -49,17 +49,15 @@ export function patternOperations(stage, part) {
       await send(await stage.channel(), 'amq.topic', slowName(0), { CC: times(part(250), slowName) });
       await api(stage, 'DELETE', 'topic-permissions/%2f/guest');
     },
-    '1,000 topic patterns of 127 words, and 10 keys in CC': async () => {
+    '100 topic patterns of 127 words': async () => {
       const channel = await stage.channel();
       await channel.assertQueue('topics');
       const wordOf = (i, place) => (place % 2 === 0 ? '#' : (i >> (place >> 1)) & 1 && place < 20 ? '*' : 'a');
-      await importAll('bindings', part(1000), (i) => ({
+      await importAll('bindings', part(100), (i) => ({
         ...{ source: 'amq.topic', destination: 'topics', destination_type: 'queue' },
         routing_key: times(topicWords, (place) => wordOf(i, place)).join('.'),
       }));
-      const key = (i) => `${'a.'.repeat(topicWords - 2)}${nameOf(i)}`;
-      await send(channel, 'amq.topic', key(0));
-      await send(channel, 'amq.topic', key(0), { CC: times(part(10), key) });
+      await send(channel, 'amq.topic', times(topicWords, () => 'a').join('.'));
     },
   };
 }

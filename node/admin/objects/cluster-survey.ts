@@ -47,13 +47,17 @@ export class ClusterSurvey {
   async queues(queues: readonly QueueDefinition[], columns: readonly string[]): Promise<readonly Fields[]> {
     if (columns.length === 0) return queues.map(() => ({}));
     const remote = await this.askLeaders('queues', queues, columns);
-    return queues.map((queue) => {
+    const found: Fields[] = [];
+    const slices = new Slices();
+    for (const queue of queues) {
+      if (slices.isOver) await slices.pause(); // the column of the policy can take milliseconds
       const [cells = []] =
         remote.get(queue.id) ??
         this.ofLedQueue('queues', queue, columns) ??
         this.parts.rows.ofDownQueue(queue, columns, this.nodeOf(queue));
-      return withSyncMessages(fieldsOf(columns, cells));
-    });
+      found.push(withSyncMessages(fieldsOf(columns, cells)));
+    }
+    return found;
   }
 
   /**

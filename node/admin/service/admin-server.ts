@@ -19,6 +19,7 @@ import { keepGrpcQuiet } from '../../../cluster/transport/peer/quiet-grpc.ts';
 import { gateStreams } from '../../../cluster/transport/peer/stream-gate.ts';
 import { ListenerCredentials } from '../../../cluster/transport/peer/tls.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
+import { Slices } from '../../base/slices.ts';
 import type { Log } from '../../plugin-api/log.ts';
 import { type AdminMethodDefinition, bytesOf, cellToMessage, type Fields, loadAdminMethods } from '../admin-codec.ts';
 import { describeCall, resultOf } from '../audit/admin-audit.ts';
@@ -330,7 +331,9 @@ async function* pagesOf(table: Table): AsyncGenerator<Fields> {
   let rows: Fields[] = [];
   let columns: readonly string[] = table.columns;
   let jsonLength = 0;
+  const slices = new Slices();
   for await (const row of table.rows) {
+    if (slices.isOver) await slices.pause();
     const cells = row.map(cellToMessage);
     rows.push({ cells });
     for (const { json } of cells) if (typeof json === 'string') jsonLength += json.length;

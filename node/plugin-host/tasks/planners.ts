@@ -2,6 +2,7 @@
 import type { Change, ExchangeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { CLUSTER_KEY } from '../../../cluster/metadata/keys.ts';
 import type { EffectivePolicy } from '../../../cluster/metadata/policy-match.ts';
+import { isCorePolicyKey } from '../../../cluster/metadata/policy-rules.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { compilePattern } from '../../../proto/base/pattern.ts';
 import type { NodeParts } from '../../admin/node-parts.ts';
@@ -9,7 +10,6 @@ import type { ParameterCheck } from '../../admin/parameters/parameter-operations
 import { Slices } from '../../base/slices.ts';
 import type { Stop } from '../../base/stops.ts';
 import { publicExchange } from '../../broker/exchange/plugin-type.ts';
-import { isPluginPolicyKey } from '../../broker/topology/definition-problems.ts';
 import type * as api from '../../plugin-api/index.ts';
 import { parseUri } from '../links/uri.ts';
 import { thrownText } from '../plugin-run.ts';
@@ -90,7 +90,7 @@ export class Planners {
       this.hasNewPolicies = false;
       const { view } = node.metadata;
       const slices = new Slices();
-      for (const vhost of vhostsWith(view, isPluginPolicyKey)) {
+      for (const vhost of vhostsWith(view, (key) => !isCorePolicyKey(key))) {
         for (const row of [...view.exchangesOf(vhost), ...view.queuesOf(vhost)]) {
           policiesOf(row, node);
           if (slices.isOver) await slices.pause();
