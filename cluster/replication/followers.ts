@@ -4,6 +4,7 @@
  *
  * Source: rules 7, 9, 13, 15, 16, 32, 49.
  */
+import { LazySet } from '../../proto/base/lazy-map.ts';
 import { invariant, isChecking } from '../../proto/base/invariant.ts';
 import { encodeFrame, type FrameHead, type JoinFrame, ReplicationKind } from '../../proto/peer/replication-frames.ts';
 import { answerJoin, provenCommitted } from './diff-sync.ts';
@@ -19,7 +20,7 @@ export class Followers {
   /** Replaced by each change, so a loop may end feeds. */
   private feeds: readonly FollowerFeed[] = [];
   /** Replicas whose link broke in this epoch and that have not joined again. */
-  private readonly broken = new Set<string>();
+  private readonly broken = new LazySet<string>();
   private readonly startedMs: number;
 
   constructor(log: SendingLog, set: Pick<InSyncSet, 'required'>, nowMs: number) {

@@ -18,6 +18,7 @@
  * Source: rules 3, 6 to 9, 13, 16, 20, 23, 24, 28, 31, 32, 39, 40, 48, 49, 55, 61 to 63.
  */
 
+import { LazyMap } from '../../proto/base/lazy-map.ts';
 import { invariant, isChecking } from '../../proto/base/invariant.ts';
 import { OPERATION_BYTES_MAX, OPERATION_PAIRS_MAX, Operation, OperationKind } from '../../proto/entry/operation.ts';
 import type { FetchFrame, FrameHead, JoinFrame, StoredFrame } from '../../proto/peer/replication-frames.ts';
@@ -60,7 +61,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
   private role: QueueRole;
   private readonly set: InSyncSet;
   /** Joins that wait until the local disk has stored more, one per follower. */
-  private readonly deferredJoins = new Map<string, JoinFrame>();
+  private readonly deferredJoins = new LazyMap<string, JoinFrame>();
   /** Highest position that a former leader is known to have committed, according to the joins of followers. */
   private proven = -1;
   private readonly batch: BatchBuilder;

@@ -6,6 +6,7 @@
  * other connections were served. The time limit covers expensive input, such as a message for ten thousand queues.
  * `InputTurn` limits all connections together.
  */
+import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import type { Clock } from '../../../proto/base/clock.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { InputTurn, InputWaiter } from './input-turn.ts';
@@ -40,7 +41,7 @@ export class ReadingGate implements Flushable, InputWaiter {
   private readonly turn: TurnQueue;
   private readonly clock: Clock;
   private readonly inputTurn: InputTurn;
-  private readonly reasons = new Map<string, HoldReason>();
+  private readonly reasons = new LazyMap<string, HoldReason>();
   private turnBytes = 0;
   private isStopped = false;
   /** True if reading resumed at the end of the last turn. Its time limit then also covers this turn. */

@@ -8,6 +8,7 @@
  * Each priority has a ring of consumers. As in RabbitMQ, a blocked consumer leaves the ring only when its turn comes,
  * and joins at the end when it is free again. Blocked consumers therefore cost nothing per message.
  */
+import { shortList } from '../../../../proto/base/short-lists.ts';
 import { invariant } from '../../../../proto/base/invariant.ts';
 import { LazyMap } from '../../../../proto/base/lazy-map.ts';
 import type { ConsumerSink, CreditQuestion, SubscribeRequest } from '../queue.ts';
@@ -104,7 +105,7 @@ export class Scheduler {
   /** All subscriptions, oldest first. */
   private readonly consumers = new LazyMap<number, QueueConsumer>();
   /** Highest priority first. */
-  private readonly levels: Level[] = [];
+  private readonly levels = shortList<Level>();
   /** All levels before this index are empty. */
   private top = 0;
   private freeCount = 0;
