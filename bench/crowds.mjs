@@ -103,8 +103,8 @@ async function run(subject, scenario) {
     if (scenario.figures.includes(rested)) await sleep(1000 * options.rest);
     return { ...figures, memoryKib, restedKib: (site.memoryKib - emptyKib) / count, brokenLinks: site.brokenLinks };
   } finally {
-    await stage.crowd?.discard();
     await site.discard();
+    await stage.crowd?.discard();
   }
 }
 

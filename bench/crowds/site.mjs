@@ -1,11 +1,13 @@
 // The nodes that a crowd uses: a cluster of Warren or RabbitMQ with a listener for one protocol, with or without TLS.
 // In: a Workshop, the broker and the listener. Out: ports, processor time, memory and broken links. Needs Linux.
+
 import { execFileSync } from 'node:child_process';
 import { join, resolve } from 'node:path';
 import { root, WarrenNode } from '../support/broker-node.mjs';
 import { clusterKinds } from '../support/clusters.mjs';
 import { cpuSecondsOf, readMemory } from '../support/memory.mjs';
 import { findFreePort, waitUntilListening } from '../support/serving.mjs';
+import { killPid } from '../support/workshop.mjs';
 
 /** The arguments of `openssl req -newkey`. */
 export const keyTypes = {
@@ -83,13 +85,15 @@ export class Site {
     this.#stopped = null;
   }
 
+  /** Kills the nodes, because a normal stop would first hand over thousands of queues. */
   discard() {
     this.cluster.onLogLine = () => {};
+    for (const pid of this.#runningPids()) killPid(pid, 'SIGKILL');
     return this.cluster.discard();
   }
 
   #runningPids() {
-    return this.cluster.pids.filter((_, index) => index !== this.#stopped);
+    return (this.cluster.pids ?? []).filter((_, index) => index !== this.#stopped);
   }
 
   #readLog(line) {
