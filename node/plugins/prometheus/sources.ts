@@ -3,5 +3,5 @@ import type { ServedNode } from '../../plugin-host/built-in.ts';
 
 export type MetricSources = Pick<
   ServedNode,
-  'config' | 'log' | 'broker' | 'metadata' | 'stores' | 'scrubber' | 'operations' | 'peers' | 'added'
+  'config' | 'log' | 'broker' | 'metadata' | 'stores' | 'scrubber' | 'operations' | 'peers' | 'added' | 'frontEnds'
 >;

@@ -1,4 +1,4 @@
-/** The counters of login attempts, and the state of the login servers. Source of the counters' names: RabbitMQ 3.13.7. */
+/** The counters of login attempts and waiting clients, and the state of the login servers. Source of the first names: RabbitMQ 3.13.7. */
 import type { AttemptCounts } from '../../../access/login-attempts.ts';
 import { counter, gauge } from '../../../base/metric.ts';
 import type { Labels, Metric } from '../../../plugin-api/metric.ts';
@@ -10,7 +10,8 @@ import type { MetricSources } from '../sources.ts';
  */
 const NO_ATTEMPTS: AttemptCounts = { protocol: 'amqp091', succeeded: 0, failed: 0 };
 
-export function loginMetrics({ operations }: MetricSources): Metric[] {
+export function loginMetrics({ operations, frontEnds }: MetricSources): Metric[] {
+  const { queuedCount, overflowCount } = frontEnds.context.handshakes;
   const { byProtocol } = operations.logins.attempts();
   const hasAmqp = byProtocol.some(({ protocol }) => protocol === NO_ATTEMPTS.protocol);
   const rows = hasAmqp ? byProtocol : [NO_ATTEMPTS, ...byProtocol];
@@ -20,6 +21,8 @@ export function loginMetrics({ operations }: MetricSources): Metric[] {
   return [
     ...attemptMetrics('rabbitmq_auth_attempts', rows, ({ protocol }) => ({ protocol })),
     gauge('warren_login_server_up', 'Whether the login server has answered the latest request of this node', servers),
+    gauge('warren_waiting_connections', 'Accepted connections whose handshake has not begun', queuedCount),
+    counter('warren_waiting_connections_dropped_total', 'Waiting connections closed at their limit', overflowCount),
   ];
 }
 
