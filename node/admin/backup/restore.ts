@@ -330,7 +330,7 @@ export class Restore {
     for (const { saved, count, bodyBytes } of this.loaded()) {
       const settings = this.find(saved)?.settings;
       if (settings?.overflow !== 'drop-head') continue;
-      limits.take(settings);
+      limits.configure(settings);
       if (!limits.isOver(count, bodyBytes)) continue;
       const verb = this.options.isDryRun ? 'would remove' : 'has removed';
       this.notes.add(`the length limit of ${queueNames([saved])} ${verb} the oldest of its ${count} messages`);

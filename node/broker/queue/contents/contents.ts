@@ -163,7 +163,7 @@ export class Contents
   }
 
   /** An ordinary queue leaves room for the parts of a large transient body, which a replicated log would need. */
-  private takePosition(bodyBytes: number, isPersistent: boolean): number {
+  private assignPosition(bodyBytes: number, isPersistent: boolean): number {
     if (this.positions !== null) return this.positions.placeOf(bodyBytes);
     if (!isPersistent) this.ownNext += partEntryCount(bodyBytes);
     return this.ownNext++;
@@ -183,8 +183,8 @@ export class Contents
     this.settings = settings;
     this.countsReturns = this.typeRules.countsReturns(settings);
     this.lanes.setPriorities(settings.behaviour.priorities);
-    this.eviction.limits.take(settings);
-    this.eviction.takeTtl(settings.messageTtlMs, policy, this.context.messageTime.nowMs());
+    this.eviction.limits.configure(settings);
+    this.eviction.configureTtl(settings.messageTtlMs, policy, this.context.messageTime.nowMs());
   }
 
   // Publishing
@@ -215,13 +215,13 @@ export class Contents
     const isPersistent = this.isStoring && (message.isPersistent || this.typeRules.persistsAll);
     const isMortal = message.expirationMs >= 0 || messageTtlMs !== null;
     const expiresAtMs = isMortal ? eviction.deadlineOf(message.expirationMs, messageTtlMs) : 0;
-    const position = this.takePosition(bodyBytes, isPersistent);
+    const position = this.assignPosition(bodyBytes, isPersistent);
     const { epoch, timeMs } = this;
     const item = new QueuedMessage(epoch, position, message, lane, isPersistent, bodyBytes, timeMs, expiresAtMs);
     if (message.isRepeated) item.isRepeated = item.isRedelivered = true;
     deduplication?.onAdded(position, message);
     if (message.deaths > 0 && this.countsReturns) inheritCount(item, message, this.settings);
-    const isDeferred = this.take(item);
+    const isDeferred = this.append(item);
     if (isPersistent) {
       this.persistentCount++;
       this.persistentBytes += bodyBytes;
@@ -246,7 +246,7 @@ export class Contents
   }
 
   /** Appends a message to its lane and to the log. Returns true if a replicated log needs no commit for it. */
-  private take(item: QueuedMessage): boolean {
+  private append(item: QueuedMessage): boolean {
     if (this.readyAfterCommit === null || this.mayHandOut(item)) {
       this.lanes.push(item);
       if (!item.isPersistent && this.positions?.deferTransient(item) === true) return true;
@@ -397,7 +397,7 @@ export class Contents
 
   /** Removes messages that are set aside, for an operator. */
   removeAside(items: readonly QueuedMessage[]): void {
-    for (const item of items) this.setAside.take(item);
+    for (const item of items) this.setAside.remove(item);
     this.delayed?.forget(items.filter(({ dueAtMs }) => dueAtMs !== 0));
     for (const item of items) this.finish(item);
   }
@@ -412,7 +412,7 @@ export class Contents
   private requeueAtTail(item: QueuedMessage, message: Message): void {
     this.backupWatches?.keep(item, message, true);
     const { lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs } = item;
-    const position = this.takePosition(bodyBytes, isPersistent);
+    const position = this.assignPosition(bodyBytes, isPersistent);
     const epoch = this.epoch;
     const copy = new QueuedMessage(epoch, position, message, lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs);
     copy.deliveryCount = item.deliveryCount;
@@ -422,7 +422,7 @@ export class Contents
     copy.dueAtMs = item.dueAtMs;
     this.deduplication?.onLeft(item);
     this.deduplication?.onAdded(position, message);
-    this.take(copy);
+    this.append(copy);
     if (copy.dueAtMs !== 0) {
       this.log.requeue(copy);
       this.eviction.onDueTime(); // the copy is set aside when it is first in its lane

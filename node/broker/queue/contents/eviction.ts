@@ -36,7 +36,7 @@ export class Eviction {
   /** Messages from this position on were not offered to consumers yet, so they do not expire (behaviour 129). */
   private freshFrom: number;
   private ttlMs: number | null = null;
-  /** The `MessageTime` from which `ttlMs` counts for messages that arrived before. Null until the first `takeTtl`. */
+  /** The `MessageTime` from which `ttlMs` counts for messages that arrived before. Null until the first `configureTtl`. */
   private ttlSinceMs: number | null = null;
   readonly limits = new LengthLimits();
   private isEnforcing = false;
@@ -72,7 +72,7 @@ export class Eviction {
   }
 
   /** Call it when the queue is created, and whenever its policy may have changed. @param timeMs `MessageTime` */
-  takeTtl(ttlMs: number | null, policy: EffectivePolicy, timeMs: number): void {
+  configureTtl(ttlMs: number | null, policy: EffectivePolicy, timeMs: number): void {
     const recorded = policy?.[TTL_SINCE_KEY];
     const policyMs = typeof recorded === 'number' ? recorded : null;
     // An old policy can be new to this queue, because another one that had priority was deleted.

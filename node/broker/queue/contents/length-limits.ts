@@ -9,7 +9,7 @@ export class LengthLimits {
   private countMax = NONE;
   private bytesMax = NONE;
 
-  take({ maxLength, maxBytes }: QueueSettings): void {
+  configure({ maxLength, maxBytes }: QueueSettings): void {
     this.countMax = maxLength ?? NONE;
     this.bytesMax = maxBytes ?? NONE;
     this.isSet = maxLength !== null || maxBytes !== null;

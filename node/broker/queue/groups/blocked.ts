@@ -135,7 +135,7 @@ export class Blocked {
     waiting.line.remove(waiting.inLine);
     waiting.inLine = null;
     this.tally(waiting, 1);
-    this.contents.setAside.take(item);
+    this.contents.setAside.remove(item);
     this.contents.lanes.requeue(item, true);
   }
 
@@ -182,7 +182,7 @@ export class Blocked {
   takeIfOldest(lane: ReadyLane): QueuedMessage | null {
     const item = this.oldest(lane.lane);
     if (item === null || item.position >= (lane.peek()?.position ?? Number.POSITIVE_INFINITY)) return null;
-    this.contents.setAside.take(item);
+    this.contents.setAside.remove(item);
     return item;
   }
 

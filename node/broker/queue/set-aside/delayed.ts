@@ -79,7 +79,7 @@ export class Delayed {
     for (let left = MOVES_PER_TURN_MAX; left > 0 && dueOf(soon) <= timeMs; left--) {
       const item = this.shift(soon);
       const isReleased = item.dueAtMs === this.releasedAtMs;
-      this.aside.take(item);
+      this.aside.remove(item);
       this.exit(item);
       item.dueAtMs = 0;
       if (isReleased) this.log.requeue(item);

@@ -4,7 +4,7 @@
  * This class counts them, limits their memory, and finds them for operators. It does not know why a message waits, or
  * which one is next: each user keeps its own order. A message keeps its position in the log, so nothing is copied.
  *
- *   add -> content stays, or is freed once it is on disk -> fetch -> content is read -> take
+ *   add -> content stays, or is freed once it is on disk -> fetch -> content is read -> remove
  */
 import { resourceText } from '../../../../proto/base/resource-text.ts';
 import { type QueuedMessage, StoreState } from '../../../../proto/entry/queued-message.ts';
@@ -94,7 +94,7 @@ export class SetAside implements AsideUser {
   }
 
   /** Removes a message, which may have no content. */
-  take(item: QueuedMessage): void {
+  remove(item: QueuedMessage): void {
     this.items.delete(item.position);
     this.bytes -= item.bodyBytes;
     this.countContent(item, -1);
