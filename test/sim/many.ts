@@ -44,6 +44,7 @@ const RARE_SCENARIOS = [
   'isolation',
   'absences',
   'jobs',
+  'keys',
   'moves',
   'tasks',
   'troubles',
