@@ -8,7 +8,7 @@ import { openAll, openDevice } from './departures.mjs';
 /** Twice the entries that the metadata log always keeps, and a few more. */
 const fewCount = 2200;
 /** A long argument, so that few declarations outgrow the log. */
-const padding = 'x'.repeat(100_000);
+const padding = 'x'.repeat(50_000);
 const clientCount = 100;
 const failoverMs = 3000;
 const DISCONNECT = Buffer.of(0xe0, 0);
