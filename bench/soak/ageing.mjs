@@ -67,8 +67,8 @@ export const edges = () => [
   { file: 'storage/segments/log-state.ts', from: 'this.lostEndOffset=0;', to: 'this.lostEndOffset=2**32-1000;' },
   {
     file: 'node/broker/proxy/remote-publishes.ts',
-    from: 'this.firstSequence=1;this.nextSequence=1;this.unsentSequence=1;',
-    to: `this.firstSequence=this.nextSequence=this.unsentSequence=${belowEdge(byChance, 200)};`,
+    from: 'this.firstSequence=1;this.nextSequence=1;',
+    to: `this.firstSequence=this.nextSequence=${belowEdge(byChance, 200)};`,
   },
   {
     file: 'node/amqp091/delivery/channel-consume.ts',

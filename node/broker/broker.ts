@@ -35,12 +35,12 @@ import { Leaderships } from './leadership/leaderships.ts';
 import { BrokerMeters } from './meters/broker-meters.ts';
 import { DropLog } from './meters/drop-log.ts';
 import type { RemotePeers } from './peers/remote-peers.ts';
+import type { GateContext } from './proxy/publish-gate.ts';
 import { QueueClient } from './proxy/queue-client.ts';
-import { keptBytesMaxOf, StalledQueues } from './proxy/stalled-queues.ts';
+import { keptBytesMaxOf, WaitingMemory } from './proxy/waiting-memory.ts';
 import { Announcer } from './publishing/announcer.ts';
-import { BestEffortWriter } from './publishing/best-effort.ts';
 import { Firehose } from './publishing/firehose.ts';
-import { type MessageSource, Republishing } from './publishing/republishing.ts';
+import { type MessageSource, republish } from './publishing/republishing.ts';
 import { WideFanout } from './publishing/wide-fanout.ts';
 import { WindDown } from './publishing/wind-down.ts';
 import { AsideBudget } from './queue/budgets/aside-budget.ts';
@@ -143,6 +143,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   readonly turn: TurnQueue;
   readonly alarms = new BrokerAlarmBoard();
   readonly peerAlarms: PeerAlarms;
+  readonly waitingMemory: WaitingMemory;
   readonly caches: CacheBudget;
   readonly churn = new Churn();
   readonly meters = new BrokerMeters();
@@ -162,7 +163,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   convertedQueues: ReadonlySet<number> = new Set();
   private readonly parts: BrokerParts;
   private readonly deadlines: DeadlineHeap;
-  private readonly stalled: StalledQueues;
+  private readonly gates: GateContext;
   private readonly session: SessionContext;
   /** Creates and ends the replicated queues that this node leads. Null on a single node. */
   readonly leaderships: Leaderships | null;
@@ -181,25 +182,15 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     this.deadlines = new DeadlineHeap(parts.wake);
     const deadlines = this.deadlines;
     this.meters.dropLog = new DropLog(clock, deadlines, parts.onNote);
-    const peerAlarms = new PeerAlarms(parts.onNote);
+    const peerAlarms = new PeerAlarms();
     this.peerAlarms = peerAlarms;
-    const bestEffort = new BestEffortWriter({ clock, turn, deadlines, peerAlarms }, parts.onNote);
+    const keptBytesMax = parts.keptBytesMax ?? keptBytesMaxOf(Infinity);
+    this.waitingMemory = new WaitingMemory(keptBytesMax, parts.onNote);
+    this.gates = { clock, turn, deadlines, memory: this.waitingMemory };
     const wideFanout = new WideFanout(clock, turn, deadlines);
     const windDown = new WindDown(clock, deadlines, wideFanout, () => this.queueClients());
     this.windDown = windDown;
-    const feeding = {
-      clock,
-      turn,
-      deadlines,
-      peerAlarms,
-      store: parts.store,
-      bestEffort,
-      windDown,
-      wideFanout,
-      caches,
-    };
-    const keptBytesMax = parts.keptBytesMax ?? keptBytesMaxOf(Infinity);
-    this.stalled = new StalledQueues(feeding, keptBytesMax);
+    const feeding = { ...this.gates, peerAlarms, store: parts.store, windDown, wideFanout, caches };
     const router = new Router(createFaultLog(clock, parts.onNote));
     const hashSeed = random(4).readUInt32BE(0);
     const replies = new ReplyDirectory(random, this.alarms, parts.remote?.repliesOf(nodeId) ?? null);
@@ -365,7 +356,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
             context,
             new SoloLog(this.parts.streams, definition.id, definition.epoch),
           )
-        : new QueueClient(definition, policy, remote.leader, context.owner, this.stalled);
+        : new QueueClient(definition, policy, remote.leader, context.owner, this.gates);
       return new StreamClient(upstream, policy, context);
     }
     if (isLocal) {
@@ -373,7 +364,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       if (queue instanceof LocalQueue) this.internalQueues.onLeading(queue);
       return queue;
     }
-    return new QueueClient(definition, policy, remote.leader, context.owner, this.stalled, this.hasFeature);
+    return new QueueClient(definition, policy, remote.leader, context.owner, this.gates, this.hasFeature);
   }
 
   private successorOf(
@@ -387,7 +378,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     if (definition.replication === null || remote === null) return null;
     if (!(local instanceof LocalQueue || local instanceof StreamLeader)) return null;
     this.leaderships?.retire(local);
-    const client = new QueueClient(definition, policy, remote.leader, owner, this.stalled, this.hasFeature);
+    const client = new QueueClient(definition, policy, remote.leader, owner, this.gates, this.hasFeature);
     if (local instanceof LocalQueue && !isInternalQueue(definition)) passHolders(local, client, remote);
     if (!(queue instanceof StreamClient)) return client;
     queue.upstream = client;
@@ -492,9 +483,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     if (destination.queue instanceof StreamClient) {
       return recoverChunks(destination.queue.upstream, source.replica.log as StreamLog, source.disputedMessages.copy());
     }
-    return new Promise((resolve, reject) =>
-      new Republishing(this.session, destination, source, resolve, reject).start(),
-    );
+    return republish(this.session, destination, source);
   }
 
   nextHolderId(): HolderId {

@@ -28,7 +28,7 @@ import type { Stops } from '../base/stops.ts';
 import { SystemTimers } from '../base/timers.ts';
 import { Broker } from '../broker/broker.ts';
 import type { ExchangeTypes } from '../broker/exchange/registry.ts';
-import { keptBytesMaxOf } from '../broker/proxy/stalled-queues.ts';
+import { keptBytesMaxOf } from '../broker/proxy/waiting-memory.ts';
 import { asideMaxOf } from '../broker/queue/budgets/aside-budget.ts';
 import { unsettledMaxOf } from '../broker/queue/budgets/delivery-budget.ts';
 import { createQueue, type QueueFactory } from '../broker/queue/registry.ts';

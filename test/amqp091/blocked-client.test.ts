@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HELD_BYTES_MAX } from '../../node/broker/alarms/peer-alarms.ts';
 import { BLOCKED_PROBE_MS } from '../../node/network/input/publish-hold.ts';
 import { openClient, TestClient } from './support/client.ts';
 
@@ -68,7 +67,7 @@ test('the alarm of another node blocks a client until its message is passed on, 
 
 test('a client cannot close while the node has no room for its message to a blocked queue', async () => {
   const client = await openClient();
-  client.broker.peerAlarms.heldBytes = HELD_BYTES_MAX + 1;
+  client.broker.waitingMemory.isFull = true;
   client.publish(1, 'held');
   const { sink } = client.session.publishers[0]!;
   sink.onBlocked!(peerBlock);

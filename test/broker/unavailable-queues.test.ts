@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type BindingRequest, PublishResult } from '../../node/broker/front-end/session.ts';
-import { EXCESS_BYTES_MAX } from '../../node/broker/publishing/best-effort.ts';
 import { PublishOutcome } from '../../node/broker/queue/queue.ts';
 import type { FakeQueue } from './support/fake-queue.ts';
 import { binding, Scene, tokensOf } from './support/publishing-scene.ts';
@@ -45,19 +44,19 @@ test('queues of QoS 0 subscriptions with back-pressure lose messages above a sha
   const queues = await scene.queues('mqtt-subscription-aqos0', 'mqtt-subscription-bqos0');
   scene.publish('amq.fanout', '');
   const setFlow = (queue: FakeQueue, isOpen: boolean) => queue.asked[0]!.sink.onFlow(queue, isOpen);
-  const body = 'x'.repeat(EXCESS_BYTES_MAX / 16);
-  /** Returns how many of twelve large messages the queue gets. */
-  const flood = (queue: FakeQueue): number => {
-    const before = queue.asked.length;
-    for (let i = 0; i < 12; i++) scene.publish('', queue.definition.name, { body });
-    return queue.asked.length - before;
+  const body = 'x'.repeat(scene.world.broker.waitingMemory.bytesMax / 32);
+  /** Returns how many of twelve large messages each queue gets after its back-pressure. */
+  const flood = (full: readonly FakeQueue[]): number[] => {
+    const before = queues.map(({ asked }) => asked.length);
+    for (const queue of full) setFlow(queue, false);
+    for (const { definition } of queues) for (let i = 0; i < 12; i++) scene.publish('', definition.name, { body });
+    for (const queue of full) setFlow(queue, true);
+    scene.world.endTurns();
+    return queues.map(({ asked }, i) => asked.length - before[i]!);
   };
-  for (const queue of queues) setFlow(queue, false);
-  assert.deepEqual(queues.map(flood), [8, 4]);
-  for (const queue of queues) setFlow(queue, true);
-  setFlow(queues[1]!, false);
-  assert.deepEqual(queues.map(flood), [12, 8]);
+  assert.deepEqual(flood(queues), [8, 4]);
   assert.equal(scene.world.notes.filter((note) => note.includes('QoS 0 messages are discarded')).length, 2);
+  assert.deepEqual(flood(queues.slice(1)), [12, 8]);
   assert.deepEqual(scene.sink.flow, []);
 });
 

@@ -325,3 +325,16 @@ for (const publisherIndex of [0, 2]) {
     await life.until(() => life.confirmedCount === 500);
   });
 }
+
+test('the survivor of two nodes delivers more than a queue may have unwritten', async () => {
+  const [life, leader, mirror] = await begin(2, 0);
+  const reader = life.reader(leader).consume(0, true);
+  await life.world.live(500);
+  kill(life, mirror);
+  const publish = life.publisher(leader, 0, 2, TWO.name, 50_000);
+  for (let i = 0; i < 6; i++) {
+    publish(30);
+    await life.world.live(500);
+  }
+  assert.equal(reader.deliveries.length, 180);
+});

@@ -162,7 +162,7 @@ test('a declaration renews x-expires although a broken link has lost its notice 
   void world.declare(plan, connection);
   connection.ask(
     connection.find('q')!,
-    (queue, sink, token) => queue.counts(sink, token),
+    (queue, sink, token) => queue.counts(sink, token, true),
     () => {},
   );
   for (const { name } of nodes) world.network.breakLink(other.name, name);

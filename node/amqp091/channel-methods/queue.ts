@@ -68,7 +68,7 @@ function askCounts(channel: Channel, method: QueueDeclare, queue: Queue, attempt
     holder: null,
     // A shovel that moves the present messages would end at once.
     fallback: method.passive || channel.host.settings.isForMovers ? null : declaredCounts(queue),
-    ask: (asked, sink, token) => asked.counts(sink, token),
+    ask: (asked, sink, token) => asked.counts(sink, token, true),
     onReply: (reply) => {
       const isGone = reply.type === 'gone';
       if (isGone && method.passive) throw noQueue(method.queue, queue.definition.vhost, MethodId.queueDeclare);

@@ -5,7 +5,7 @@
  *
  * A migration blocks queues in the same way until their backlog has arrived, but only for clients.
  *
- * A publisher keeps its messages for a blocked queue on this node (blocked-targets.ts), and this class counts them.
+ * A publisher keeps its messages for a blocked queue in its line (publishing/publish-line.ts).
  *
  * Source: docs/operating/alarms.md.
  */
@@ -13,9 +13,6 @@ import type { NodeDefinition } from '../../../cluster/metadata/definitions.ts';
 import { ChurnSet } from '../../../proto/base/churn-set.ts';
 import type { Queue } from '../queue/queue.ts';
 import { type AlarmedResource, lowOn } from './alarm-board.ts';
-
-/** Above this size of held messages, a publisher that is blocked cannot leave more of them behind when it closes. */
-export const HELD_BYTES_MAX = 64 * 1024 * 1024;
 
 /** The part of a `QueueDestination` that decides which alarms concern it. */
 interface Blockable {
@@ -52,21 +49,9 @@ const AWAITS_BACKLOG = 'waiting for the backlog of a migration';
 export class PeerAlarms {
   /** True if a queue may be blocked. A field, because every publish reads it. */
   isAny = false;
-  /** The memory of the messages that wait for blocked queues. */
-  heldBytes = 0;
   private readonly reasons = new Map<string, Reasons>();
   private backlogs: AwaitedBacklogs = new Map();
   private readonly watchers = new ChurnSet<PeerAlarmWatcher>();
-  private readonly onNote: (text: string) => void;
-  private isLossReported = false;
-
-  constructor(onNote: (text: string) => void) {
-    this.onNote = onNote;
-  }
-
-  get isFull(): boolean {
-    return this.heldBytes > HELD_BYTES_MAX;
-  }
 
   get firstAlarm(): string | null {
     const [first] = this.reasons.values();
@@ -129,16 +114,8 @@ export class PeerAlarms {
     this.watchers.delete(watcher);
   }
 
-  /** Logs, once for each alarm, that held messages were discarded. */
-  reportLoss(reason: string): void {
-    if (this.isLossReported) return;
-    this.isLossReported = true;
-    this.onNote(`${reason}: unconfirmed messages of closed publishers are discarded, because too many are waiting`);
-  }
-
   private onChange(): void {
     this.isAny = this.reasons.size + this.backlogs.size > 0;
-    this.isLossReported = false;
     this.tell();
   }
 

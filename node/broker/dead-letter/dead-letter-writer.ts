@@ -11,7 +11,7 @@ import type { Message } from '../../../proto/entry/message.ts';
 import type { DeadlineItem } from '../base/deadlines.ts';
 import type { QueueDestination } from '../exchange/binding.ts';
 import { type PublisherSink, PublishResult } from '../front-end/session.ts';
-import type { PublishTarget } from '../publishing/publish-target.ts';
+import type { PublishLine } from '../publishing/publish-line.ts';
 import { QueueWriter, type QueueWriterContext } from '../publishing/queue-writer.ts';
 import type { DeadLetterFlow, DeadLetterSink } from '../queue/context.ts';
 import { type DeadLetterNode, type DeadMessage, isWanted, RETRY_MS, UnroutedLetters } from './unrouted-letters.ts';
@@ -29,7 +29,7 @@ interface Letter {
 /** A letter that is kept has a copy for each target, so that a retry does not reach the others again. */
 interface Copy {
   readonly letter: Letter;
-  readonly targets: readonly PublishTarget[];
+  readonly targets: readonly PublishLine[];
   readonly message: Message;
 }
 
@@ -56,7 +56,7 @@ export class DeadLetterWriter implements DeadLetterFlow, PublisherSink, Deadline
     this.context = context;
     this.node = node;
     this.onLost = onLost;
-    this.writer = new QueueWriter(context, this, 'retrying');
+    this.writer = new QueueWriter(context, this, 'dead-letters');
   }
 
   private get bytes(): number {
@@ -91,9 +91,8 @@ export class DeadLetterWriter implements DeadLetterFlow, PublisherSink, Deadline
 
   /** Publishes to all targets. The sink is notified when they have answered, which may be inside this call. */
   send(destinations: readonly QueueDestination[], message: Message, dead: DeadMessage, isKept: boolean): void {
-    const targets = destinations.map((destination) => this.writer.target(destination));
+    const targets = destinations.map((destination) => this.writer.lineTo(destination));
     const letter = { dead, isKept, missing: isKept ? targets.length : 1, hasArrived: false };
-    this.writer.rejectsIfDeleted = isKept;
     if (isKept) for (const target of targets) this.give({ letter, targets: [target], message });
     else this.give({ letter, targets, message });
   }
@@ -104,6 +103,10 @@ export class DeadLetterWriter implements DeadLetterFlow, PublisherSink, Deadline
     this.unrouted ??= new UnroutedLetters(this.context, this.node);
     this.unrouted.add(dead, missing);
     if (!wasStalled) dead.sink?.onDeadLetterRoom();
+  }
+
+  mustArrive(token: number): boolean {
+    return this.underWay.get(token)!.letter.isKept;
   }
 
   onPublishDone(token: number, isAccepted: boolean): void {
@@ -151,11 +154,13 @@ export class DeadLetterWriter implements DeadLetterFlow, PublisherSink, Deadline
 
   private give(copy: Copy): void {
     const token = ++this.lastToken;
+    this.underWay.set(token, copy);
     const result = this.writer.write(copy.targets, copy.message, token);
-    if (result === PublishResult.pending) {
-      this.underWay.set(token, copy);
-      this.count(copy.message.memoryBytes);
-    } else this.answered(copy, result !== PublishResult.rejected);
+    if (result === PublishResult.pending) this.count(copy.message.memoryBytes);
+    else {
+      this.underWay.delete(token);
+      this.answered(copy, result !== PublishResult.rejected);
+    }
   }
 
   private answered(copy: Copy, isAccepted: boolean): void {

@@ -21,6 +21,7 @@ import { Address } from '../../../proto/entry/address.ts';
 import { type Message, NO_KEYS } from '../../../proto/entry/message.ts';
 import type { BrokerMeters } from '../meters/broker-meters.ts';
 import type { DeathReason, DropCause } from '../meters/drops.ts';
+import { type LineOwner, PublishLine } from '../publishing/publish-line.ts';
 import type { QueueWriterContext } from '../publishing/queue-writer.ts';
 import { type DeadLetterFlow, type DeadLetterSink, type DeadLetters, ROUTE_PREFIX } from '../queue/context.ts';
 import { withCount } from '../queue/dead-letters/carried-count.ts';
@@ -65,7 +66,7 @@ export class DeadLetterPublisher implements DeadLetters, DeadLetterNode {
   private readonly router: Router;
   private readonly meters: BrokerMeters;
   private readonly writers = new WeakMap<Queue, DeadLetterWriter>();
-  private readonly ownSinks = new WeakSet<PublishSink>();
+  private readonly ownWriters = new WeakSet<LineOwner>();
   private readonly line = new RingQueue<DeadMessage>();
   private isWorking = false;
 
@@ -121,7 +122,7 @@ export class DeadLetterPublisher implements DeadLetters, DeadLetterNode {
   }
 
   isOwn(sink: PublishSink): boolean {
-    return this.ownSinks.has(sink);
+    return sink instanceof PublishLine && this.ownWriters.has(sink.sender);
   }
 
   private writerOf(queue: Queue): DeadLetterWriter {
@@ -131,7 +132,7 @@ export class DeadLetterPublisher implements DeadLetters, DeadLetterNode {
   private addWriter(queue: Queue): DeadLetterWriter {
     const added = new DeadLetterWriter(this.context, this, () => this.lose(queue, REFUSED));
     this.writers.set(queue, added);
-    this.ownSinks.add(added.writer);
+    this.ownWriters.add(added.writer);
     return added;
   }
 

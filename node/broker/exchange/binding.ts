@@ -25,7 +25,7 @@ export class QueueDestination {
   isGone: boolean;
   /** Address of the last route that led only to this queue. Routes with the same exchange and key share it. */
   lastAddress: Address | null;
-  /** True if the queue serves only subscriptions that promise "at most once". See best-effort.ts. */
+  /** True if the queue serves only subscriptions that promise "at most once". See `QueueWriter.bypassOf`. */
   isBestEffort: boolean;
   bestEffortInput: { write(message: Message): void } | null;
   /** For an inlet: returns the queue that stores its messages. */

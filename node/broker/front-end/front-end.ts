@@ -15,6 +15,8 @@ export interface BrokerForFrontEnds {
   readonly turn: TurnQueue;
   readonly alarms: AlarmBoard;
   readonly peerAlarms: PeerAlarms;
+  /** The account of the publishes that wait on this node. */
+  readonly waitingMemory: { readonly isFull: boolean };
   readonly events: ClientEvents;
   readonly connections: ConnectionRegistry;
   /**

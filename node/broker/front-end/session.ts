@@ -106,6 +106,8 @@ export interface PublisherSink {
   readonly isTransactional?: boolean;
   /** False if dead letters for a queue without a leader must be rejected, because the node has too many. */
   readonly hasRoomToWait?: boolean;
+  /** True if a queue that was deleted before it stored this publish has rejected it. Otherwise, that counts as accepted. */
+  mustArrive?(token: number): boolean;
   /** True if the sink retries this message after a rejection. As for a link, a dead letter then counts as accepted. */
   willRetry?(message: Message): boolean;
   /**
@@ -179,7 +181,7 @@ export interface Publisher {
    * have not reached their queues.
    */
   queuesOf(publish: () => void): Queue[] | null;
-  /** Stops calls of the sink. Pending messages still go to their queues, except as `HELD_BYTES_MAX` says. */
+  /** Stops calls of the sink. Pending messages still go to their queues, except as publishing/waiting-rules.ts says. */
   close(): void;
 }
 

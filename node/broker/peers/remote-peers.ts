@@ -128,7 +128,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   }
 
   onOpen(): void {
-    for (const queue of this.queues.values()) queue.letGo();
+    for (const queue of this.queues.values()) queue.gate.onRoom();
   }
 
   ask(queue: QueueClient | null, asker: RemoteAsker): number {
@@ -233,7 +233,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   /** Ends the request or the consumer that a malformed answer was for. */
   onRefused({ request, holder }: RefusedCall, refusal: Refusal): void {
     this.answer(request, { type: 'refused', refusal });
-    this.holders.get(holder)?.holders.revoke(holder);
+    this.holders.get(holder)?.holders.end(holder, 'unavailable');
   }
 }
 

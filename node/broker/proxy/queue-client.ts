@@ -18,16 +18,18 @@ import type { FeatureName } from '../../../cluster/metadata/features.ts';
 import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queue.ts';
 import { PEER_FRAME_BYTES_MAX } from '../../../cluster/peer-network.ts';
 import { PROPERTIES_BYTES_MAX } from '../../../proto/amqp091/properties.ts';
+import { queueText } from '../../../proto/base/resource-text.ts';
 import { entryBytes } from '../../../proto/entry/entry-codec.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { OPERATION_BYTES_MAX } from '../../../proto/entry/operation.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { QueueQuestion } from '../../../proto/peer/queue-frames.ts';
 import type { TiedLog } from '../../../storage/messages/message-store.ts';
+import { Refusal } from '../base/refusal.ts';
 import type { Carrier, QueuePath } from '../calls/carrier.ts';
 import { REMOVE_IF_EMPTY, REMOVE_IF_UNUSED, TOUCH_DECLARED } from '../calls/questions.ts';
 import { isTakenOver } from '../calls/taken-over.ts';
-import type { QueueCounters } from '../meters/queue-counters.ts';
+import { QueueCounters } from '../meters/queue-counters.ts';
 import type { QueueOwner } from '../queue/context.ts';
 import { unknownStatus } from '../queue/inspection/queue-status.ts';
 import { removeWithoutLeader } from '../queue/lifecycle/forced-removal.ts';
@@ -50,19 +52,17 @@ import {
 } from '../queue/queue.ts';
 import { type EffectivePolicy, effectiveSettings, type QueueSettings } from '../queue/settings/arguments.ts';
 import type { StreamQuestion } from '../stream/questions.ts';
-import { ParkedQuestions } from './parked-questions.ts';
-import { type FlowOwner, PublishFlow } from './publish-flow.ts';
+import { type GateContext, type GateOwner, PublishGate } from './publish-gate.ts';
 import { RemoteHolders } from './remote-holders.ts';
 import type { LeaderOf, RemoteAsker, RemoteLeader } from './remote-leader.ts';
-import { RemotePublishes } from './remote-publishes.ts';
-import { countedElsewhere, downRefusal } from './remote-status.ts';
-import type { StalledQueues } from './stalled-queues.ts';
 
 /** Maximum size of a published entry. An operation leaves room for the counts of a message, and a frame for other calls. */
 const REPLICATED_BYTES_MAX = OPERATION_BYTES_MAX - 64;
 const REMOTE_BYTES_MAX = PEER_FRAME_BYTES_MAX - 128 * 1024;
 
-export class QueueClient implements LiveQueue, FlowOwner {
+const countedElsewhere: QueueCounters = Object.freeze(new QueueCounters());
+
+export class QueueClient implements LiveQueue, GateOwner {
   readonly id: number;
   definition: QueueDefinition;
   settings: QueueSettings;
@@ -77,15 +77,10 @@ export class QueueClient implements LiveQueue, FlowOwner {
   /** Number of `lead` requests so far. Only the answer to the last one counts. */
   private leadQuestions = 0;
   /** Requests that wait for `isLeaderConfirmed`. */
-  private readonly parked = new ParkedQuestions();
-  /** True from the declaration of a queue with x-expires until the leader has answered the counts that follow it. */
-  private isTouchOwed = false;
-  private readonly publishes = new RemotePublishes(this);
+  private parked: { readonly holder: HolderId | null; readonly run: () => void }[] = [];
   /** True while new publishes are kept from the local leader, because it may have been replaced. */
   private isProbing = false;
-  private readonly flow: PublishFlow;
-  /** The leader has asked its publishers to stop. */
-  private isLeaderFull = false;
+  readonly gate: PublishGate;
   readonly holders: RemoteHolders;
   private isDeleted = false;
 
@@ -94,7 +89,7 @@ export class QueueClient implements LiveQueue, FlowOwner {
     policy: EffectivePolicy,
     leaderOf: LeaderOf,
     owner: QueueOwner,
-    stalled: StalledQueues,
+    context: GateContext,
     hasFeature: (name: FeatureName) => boolean = () => true,
   ) {
     this.id = definition.id;
@@ -104,7 +99,7 @@ export class QueueClient implements LiveQueue, FlowOwner {
     this.leaderOf = leaderOf;
     this.owner = owner;
     this.leader = leaderOf(definition.leader);
-    this.flow = new PublishFlow(this, this.publishes, stalled);
+    this.gate = new PublishGate(this, context);
     this.holders = new RemoteHolders(this);
   }
 
@@ -144,7 +139,7 @@ export class QueueClient implements LiveQueue, FlowOwner {
   }
 
   get localLog(): TiedLog | null {
-    const isGiven = this.path?.hasRefused?.(this.id) === false && !this.publishes.hasUnsent;
+    const isGiven = this.path?.hasRefused?.(this.id) === false && !this.gate.hasLines;
     return isGiven ? (this.led?.localLog ?? null) : null;
   }
 
@@ -167,11 +162,12 @@ export class QueueClient implements LiveQueue, FlowOwner {
     return this.definition.replication?.inSync.some((nodeId) => this.leaderOf(nodeId).carrier === null) ?? false;
   }
 
-  private get isAway(): boolean {
+  /** True if no node that could lead the queue has a link. Some may only be silent. */
+  private get isDown(): boolean {
     return this.leader.isDown && this.areAllMembers('isDown');
   }
 
-  private get isUnavailable(): boolean {
+  get isUnavailable(): boolean {
     return this.leader.hasEnded && this.areAllMembers('hasEnded');
   }
 
@@ -206,7 +202,7 @@ export class QueueClient implements LiveQueue, FlowOwner {
     for (const id of this.holders.ids()) former.removeHolder(id);
     this.leader = this.leaderOf(this.definition.leader);
     this.isLeaderConfirmed = false;
-    this.isLeaderFull = false;
+    this.gate.isLeaderFull = false;
     this.isProbing = false;
     this.interruptPublishes();
     for (const id of this.holders.ids()) this.leader.addHolder(id, this);
@@ -218,37 +214,40 @@ export class QueueClient implements LiveQueue, FlowOwner {
   }
 
   touch(isDeclared = false): void {
-    this.isTouchOwed = this.settings.expiresMs !== null;
     this.path?.requests.onQuestion(0, this.id, QueueQuestion.touch, isDeclared ? TOUCH_DECLARED : 0);
   }
 
   onDeleted(): void {
     if (this.isDeleted) return;
     // A local leader that has not asked for the deletion was cut off.
-    if (this.isUnreachable || this.led?.lifetime?.isEnding === false) this.interruptPublishes();
+    if (this.isUnreachable || this.led?.isDeleting?.() === false) this.interruptPublishes();
     this.led?.onDeleted();
     this.isDeleted = true;
     this.leader.removeQueue(this);
-    this.endPublishes(PublishOutcome.gone);
+    this.gate.onDeleted();
     this.holders.endAll('queue-deleted');
-    this.parked.runAll();
+    this.runParked();
   }
 
   // Publishing
 
   publish(message: Message, sink: PublishSink, token: number): PublishOutcome {
-    if (this.isDeleted) return PublishOutcome.gone;
+    if (this.isDeleted) return this.gate.outcomeOfDeleted(sink);
     if (this.isTooLarge(message)) return PublishOutcome.rejected;
-    if (this.isUnavailable && sink.mayWait?.(message) !== true) {
-      const isKept = sink.ignoresResults === true && this.mayArriveLate(message) && this.flow.keepForNobody(message);
-      return isKept ? PublishOutcome.accepted : PublishOutcome.unavailable;
-    }
-    const path = this.pathFor(message.bodyBytes);
-    if (path !== null && !this.isProbing) this.probeIfUnsure();
-    const isKept = this.isProbing || (!this.flow.isFlowing && this.keepsBack(path, sink));
-    const isAccepted = this.publishes.add(message, sink, token, isKept ? null : path);
-    this.flow.onAdded(message, sink, !isAccepted, this.isFullOn(path));
-    return isAccepted ? PublishOutcome.accepted : PublishOutcome.pending;
+    if (this.led?.mayDeliver === false) this.probe(this.led);
+    return this.gate.publish(message, sink, token);
+  }
+
+  publishPath(bodyBytes: number): QueuePath | null {
+    return this.isProbing ? null : this.pathFor(bodyBytes);
+  }
+
+  get mayBeLone(): boolean {
+    return this.definition.type === 'classic' && this.lacksMember && this.hasFeature('lone_leaders');
+  }
+
+  get isStalled(): boolean {
+    return this.gate.state === 'stalled';
   }
 
   /** Unlike a body, the properties and routing keys cannot be split. They are too large only with a raised `frame_max`. */
@@ -258,79 +257,31 @@ export class QueueClient implements LiveQueue, FlowOwner {
     return bytes > (this.definition.replication === null ? REMOTE_BYTES_MAX : REPLICATED_BYTES_MAX);
   }
 
-  /**
-   * A client without confirms cannot tell that a durable queue is down, because its declaration succeeds. So its messages
-   * wait for the queue, unless they have a time to live, which would begin only at their arrival.
-   */
-  private mayArriveLate({ expirationMs }: Message): boolean {
-    const { definition, settings } = this;
-    if (expirationMs >= 0 || settings.messageTtlMs !== null) return false;
-    return definition.isDurable && definition.owner === null && !isTakenOver(definition, null);
-  }
-
   onSinkClosed(): void {
-    if (this.isUnavailable) this.flow.onSinkClosed();
-  }
-
-  /**
-   * Returns whether a publish to a stalled queue waits on this node. Those of a transaction must reach their queues in
-   * one turn, and those of sessions and internal queues must stay in order with settles. They take the waiting ones along.
-   */
-  private keepsBack(path: QueuePath | null, sink: PublishSink): boolean {
-    if (path === null) return true;
-    if (sink.isTransactional !== true && !isTakenOver(this.definition, null)) return !this.canSend(path);
-    this.publishes.sendUnsent(path.requests);
-    return false;
-  }
-
-  private canSend(path: QueuePath): boolean {
-    if (this.isProbing || this.isLeaderFull || !path.isOpen) return false;
-    const mayBeLone = this.flow.isStalled && this.definition.type === 'classic' && this.lacksMember;
-    return !this.publishes.isWindowFull(mayBeLone && this.hasFeature('lone_leaders'));
-  }
-
-  sendKept(): void {
-    while (this.publishes.hasUnsent) {
-      const path = this.pathFor(this.publishes.nextUnsent?.bodyBytes ?? 0);
-      if (path === null || !this.canSend(path) || !this.flow.takeTurn()) return;
-      this.publishes.sendNext(path.requests);
-    }
+    this.gate.onSinkClosed();
   }
 
   /**
    * Keeps publishes from a local leader without witnesses until it has committed something. Its successor would have to
    * mark them as redelivered (rule 22). Sessions and internal queues rely on the order of publishes and settles.
    */
-  private probeIfUnsure(): void {
-    const { led } = this;
-    if (led?.mayDeliver !== false || isTakenOver(this.definition, null)) return;
+  private probe(led: LedQueue): void {
+    if (this.publishPath(0) === null || this.gate.hasLines || isTakenOver(this.definition, null)) return;
     this.isProbing = true;
     this.interruptPublishes();
-    led.probe?.({ onBarrier: () => this.endProbing() });
+    led.probe?.({ onBarrier: () => this.sendWaitingPublishes() });
   }
 
-  private endProbing(): void {
-    const { path } = this;
-    if (!this.isProbing || path === null) return;
-    this.publishes.onContinued();
-    if (this.flow.isFlowing) this.publishes.sendUnsent(path.requests);
+  /** Ends a probe. The answer to a request must include the publishes that preceded it. */
+  private sendWaitingPublishes(): void {
+    if (this.path === null) return;
     this.isProbing = false;
-    this.letGo();
-  }
-
-  /** The answer to a request must include the publishes that preceded it. */
-  private sendEarlierPublishes(): void {
-    this.endProbing();
-    if (this.publishes.hasUnsent && this.path !== null) this.publishes.sendUnsent(this.path.requests);
+    this.gate.passAll();
   }
 
   /** The end of a subscription queue is no failure of its publishers, so their messages still count as routed. */
   private interruptPublishes(): void {
-    if (!isSubscriptionQueue(this.definition)) this.publishes.onInterrupted();
-  }
-
-  get hasPublishes(): boolean {
-    return this.publishes.span > 0;
+    if (!isSubscriptionQueue(this.definition)) this.gate.onInterrupted();
   }
 
   hurry(): void {
@@ -341,64 +292,33 @@ export class QueueClient implements LiveQueue, FlowOwner {
     return this.definition.leader === NO_LEADER ? null : this.leader.name;
   }
 
-  get isFull(): boolean {
-    return !this.isDeleted && this.isFullOn(this.path);
-  }
-
-  private isFullOn(path: QueuePath | null): boolean {
-    // The limit of `publishes` protects a link. A stream has a higher one, which lets its commits overlap (appender.ts).
-    const isOverLimit = this.publishes.isFull && !(this.isLed && this.definition.type === 'stream');
-    return this.isLeaderFull || isOverLimit || path?.isOpen === false;
-  }
-
-  /** Resumes the paused publishers if there is room. */
-  letGo(): void {
-    this.flow.onRoom();
-  }
-
   /** Handles the leader's answer to `count` publishes. */
   onPublished(outcome: PublishOutcome, firstSequence: number, count: number): void {
     // These publishes wait here for the next epoch. If their publisher repeated them, later ones would overtake them.
     // A queue without replicas moves only when it gets some, which this node may not know yet.
-    if (outcome === PublishOutcome.moved) return;
-    this.flow.onRoom(this.publishes.answer(outcome, firstSequence, count));
+    if (outcome !== PublishOutcome.moved) this.gate.onPublished(outcome, firstSequence, count);
   }
 
   onLeaderFlow(isOpen: boolean): void {
-    this.isLeaderFull = !isOpen;
-    if (isOpen) this.letGo();
-  }
-
-  private endPublishes(outcome: PublishOutcome): void {
-    this.publishes.end(outcome);
-    this.flow.onRefused();
-    this.isLeaderFull = false;
-    this.letGo();
+    this.gate.isLeaderFull = !isOpen;
+    if (isOpen) this.gate.onRoom();
   }
 
   // Consuming
 
   subscribe(request: SubscribeRequest, consumer: ConsumerSink, sink: QueueReplySink, token: number): void {
     const isDeferred = consumer.waitsForLeader === true && this.maySubscribeLater(request);
-    if (!isDeferred) {
-      if (this.isGone(sink, token)) return;
-      if (!this.canAsk(sink, token, request.holder, () => this.subscribe(request, consumer, sink, token))) return;
-    }
+    const again = (): void => this.subscribe(request, consumer, sink, token);
+    if (!isDeferred && this.pathToAsk(sink, token, request.holder, again) === null) return;
     const holder = this.holders.open(request.holder);
     holder.request = request;
     holder.sink = consumer;
     holder.isFlowOpen = true;
-    if (isDeferred) {
-      sink.onQueueReply(this, token, { type: 'subscribed' });
-      return;
-    }
-    this.holders.sendSubscribe(
-      request.holder,
-      holder,
-      this.asker(sink, token, (reply) => {
-        if (reply.type !== 'subscribed') this.holders.drop(request.holder);
-      }),
-    );
+    const dropIfRefused = ({ type }: QueueReply): void => {
+      if (type !== 'subscribed') this.holders.drop(request.holder);
+    };
+    if (isDeferred) sink.onQueueReply(this, token, { type: 'subscribed' });
+    else this.holders.sendSubscribe(request.holder, holder, this.asker(sink, token, dropIfRefused));
   }
 
   /**
@@ -434,9 +354,8 @@ export class QueueClient implements LiveQueue, FlowOwner {
   }
 
   get(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): void {
-    if (this.isGone(sink, token)) return;
-    const { path } = this;
-    if (!this.canAsk(sink, token, holder, () => this.get(holder, isAutoAck, sink, token)) || path === null) return;
+    const path = this.pathToAsk(sink, token, holder, () => this.get(holder, isAutoAck, sink, token));
+    if (path === null) return;
     this.holders.open(holder);
     const asker = this.asker(sink, token, (reply) => this.holders.onGetAnswer(holder, isAutoAck, reply));
     path.requests.onGet(this.leader.ask(this, asker), this.id, holder, isAutoAck);
@@ -447,13 +366,17 @@ export class QueueClient implements LiveQueue, FlowOwner {
   }
 
   release(holder: HolderId, cause?: ReleaseCause): void {
-    this.parked.drop(holder);
+    // A request that waits must not subscribe the holder later.
+    if (this.parked.length > 0) this.parked = this.parked.filter((request) => request.holder !== holder);
     this.holders.release(holder, cause);
   }
 
   // Questions
 
-  counts(sink: QueueReplySink, token: number): void {
+  counts(sink: QueueReplySink, token: number, isUse = false): void {
+    if (this.pathToAsk(sink, token, null, () => this.counts(sink, token, isUse)) === null) return;
+    // A touch has no answer, and is lost without a link. The counts are repeated until they arrive, so they take one along.
+    if (isUse && this.settings.expiresMs !== null) this.touch();
     this.question(QueueQuestion.counts, 0, sink, token);
   }
 
@@ -464,7 +387,7 @@ export class QueueClient implements LiveQueue, FlowOwner {
   remove({ ifUnused, ifEmpty }: RemoveConditions, sink: QueueReplySink, token: number): void {
     const flags = (ifUnused ? REMOVE_IF_UNUSED : 0) | (ifEmpty ? REMOVE_IF_EMPTY : 0);
     // Only the leader can check conditions. If it is merely cut off, it may even have consumers.
-    if (flags === 0 && !this.isDeleted && this.isAway) removeWithoutLeader(this, this.owner, sink, token);
+    if (flags === 0 && !this.isDeleted && this.isDown) removeWithoutLeader(this, this.owner, sink, token);
     else this.question(QueueQuestion.remove, flags, this.afterOwnDeletion(sink, flags === 0), token);
   }
 
@@ -487,32 +410,39 @@ export class QueueClient implements LiveQueue, FlowOwner {
   }
 
   ask(holder: HolderId, question: StreamQuestion, sink: QueueReplySink, token: number): void {
-    if (this.isGone(sink, token)) return;
-    const { path } = this;
-    if (!this.canAsk(sink, token, null, () => this.ask(holder, question, sink, token)) || path === null) return;
+    const path = this.pathToAsk(sink, token, null, () => this.ask(holder, question, sink, token));
+    if (path === null) return;
     const request = this.leader.ask(this, this.asker(sink, token, null));
     path.requests.onAsk(request, this.id, holder, JSON.stringify(question));
   }
 
   private question(question: QueueQuestion, flags: number, sink: QueueReplySink, token: number): void {
-    if (this.isGone(sink, token)) return;
-    const { path } = this;
-    if (!this.canAsk(sink, token, null, () => this.question(question, flags, sink, token)) || path === null) return;
-    // A touch has no answer, and is lost without a link. The counts are repeated until they arrive, so they take it along.
-    if (question === QueueQuestion.counts && this.isTouchOwed) this.touch();
+    const path = this.pathToAsk(sink, token, null, () => this.question(question, flags, sink, token));
+    if (path === null) return;
     path.requests.onQuestion(this.leader.ask(this, this.asker(sink, token, null)), this.id, question, flags);
   }
 
-  /**
-   * Returns whether the leader can be asked now. If not, this method calls `again` later or answers the sink with
-   * `moved`.
-   */
-  private canAsk(sink: QueueReplySink, token: number, holder: HolderId | null, again: () => void): boolean {
-    this.sendEarlierPublishes();
-    if (this.path !== null) return true;
-    if (this.leader.carrier !== null) this.parked.add(holder, again);
-    else sink.onQueueReply(this, token, { type: 'moved' });
-    return false;
+  /** Returns null if the leader cannot be asked at present. This method then answers the sink, or calls `run` later. */
+  private pathToAsk(sink: QueueReplySink, token: number, holder: HolderId | null, run: () => void): QueuePath | null {
+    if (this.isDeleted) sink.onQueueReply(this, token, { type: 'gone' });
+    else if (this.isUnavailable) sink.onQueueReply(this, token, { type: 'refused', refusal: this.downRefusal });
+    else if (this.leader.carrier === null) sink.onQueueReply(this, token, { type: 'moved' });
+    else if (!this.isLeaderConfirmed) this.parked.push({ holder, run });
+    else {
+      this.sendWaitingPublishes();
+      return this.path;
+    }
+    return null;
+  }
+
+  /** RabbitMQ's error for a queue whose node is down. */
+  private get downRefusal(): Refusal {
+    const queue = queueText(this.definition);
+    return new Refusal('not-found', `home node '${this.leader.name}' of durable ${queue} is down or inaccessible`);
+  }
+
+  private runParked(): void {
+    for (const { run } of this.parked.splice(0)) run();
   }
 
   /**
@@ -528,24 +458,14 @@ export class QueueClient implements LiveQueue, FlowOwner {
     return {
       onAnswer: (reply) => {
         const told = reply.type === 'moved' && onLost !== null ? onLost : reply;
-        if (reply.type === 'counts') this.isTouchOwed = false;
         before?.(told);
         sink.onQueueReply(this, token, told);
       },
     };
   }
 
-  private isGone(sink: QueueReplySink, token: number): boolean {
-    if (this.isDeleted) sink.onQueueReply(this, token, { type: 'gone' });
-    else if (this.isUnavailable)
-      sink.onQueueReply(this, token, { type: 'refused', refusal: downRefusal(this.definition, this.leader.name) });
-    else return false;
-    return true;
-  }
-
   status(): QueueStatus {
-    if (this.led !== null) return this.led.status();
-    return unknownStatus(this.isAway);
+    return this.led?.status() ?? unknownStatus(this.isDown);
   }
 
   consumers(): readonly ConsumerStatus[] {
@@ -577,34 +497,29 @@ export class QueueClient implements LiveQueue, FlowOwner {
   onLinkDown(): void {
     this.isLeaderConfirmed = false;
     this.interruptPublishes();
-    this.parked.runAll();
-  }
-
-  private begin(carrier: Carrier): void {
-    this.isLeaderConfirmed = true;
-    this.resume(carrier.pathOf(this.id));
-    // For queues without replicas, RemotePeer sends one `resumed` for all.
-    if (this.definition.replication !== null) {
-      carrier.pathOf(this.id).requests.onQuestion(0, this.id, QueueQuestion.resumed, 0);
-    }
-    this.parked.runAll();
+    this.runParked();
   }
 
   /**
    * Repeats what the leader may not know: first publishes, then holders, then settles. Even large messages stay in the
    * current path, so that the `resumed` of RemotePeer cannot overtake the holders.
    */
-  private resume({ requests }: QueuePath): void {
-    this.isLeaderFull = false; // a full leader reports that again
-    this.publishes.repeat(requests);
-    if (this.flow.isFlowing) this.publishes.sendUnsent(requests);
-    this.holders.repeat(requests);
-    this.letGo();
+  private begin(carrier: Carrier): void {
+    this.isLeaderConfirmed = true;
+    const path = carrier.pathOf(this.id);
+    this.gate.resume(path);
+    this.holders.repeat(path.requests);
+    // For queues without replicas, RemotePeer sends one `resumed` for all.
+    if (this.definition.replication !== null) {
+      carrier.pathOf(this.id).requests.onQuestion(0, this.id, QueueQuestion.resumed, 0);
+    }
+    this.runParked();
   }
 
   onLeaderDown(): void {
     if (!this.isUnavailable) return;
-    this.endPublishes(PublishOutcome.unavailable);
+    this.gate.isLeaderFull = false;
+    this.gate.flush();
     this.holders.onUnavailable();
   }
 }

@@ -36,7 +36,7 @@ export class RemoteHolder {
   }
 
   /** Forgets a delivery, and returns its count. */
-  take(position: number): number {
+  forget(position: number): number {
     this.held.delete(position);
     const count = this.counts?.get(position) ?? 0;
     if (count > 0) this.counts?.delete(position);

@@ -139,9 +139,8 @@ export class RemoteHolders {
   /** Handles a delivery from the leader. */
   onDelivery(id: HolderId, item: QueuedMessage, message: Message): void {
     const holder = this.holders.get(id);
-    const { request, sink } = holder ?? {};
-    if (holder === undefined || request === null || request === undefined || sink === null || sink === undefined)
-      return;
+    if (holder === undefined || holder.request === null || holder.sink === null) return;
+    const { request, sink } = holder;
     const { epoch, position, isRedelivered, deliveryCount, failedCount } = item;
     holder.wasActive = true;
     if (isRedelivered && this.absorb(id, holder, request, item)) return;
@@ -198,10 +197,11 @@ export class RemoteHolders {
   }
 
   /** Returns all messages of a holder, and cancels its consumer. */
-  revoke(id: HolderId): void {
+  end(id: HolderId, reason: CancelReason): void {
     const sink = this.holders.get(id)?.sink;
-    this.release(id);
-    sink?.onCancelled(id, 'unavailable');
+    if (reason === 'queue-deleted') this.drop(id);
+    else this.release(id);
+    sink?.onCancelled(id, reason);
   }
 
   /** Called when the leader has requeued all messages of this holder. */
@@ -219,7 +219,7 @@ export class RemoteHolders {
     if (outcome === SettleOutcome.requeue && isReturnDelayed(this.queue.settings.retry, false)) change ??= EMPTY_CHANGE;
     const known = this.holders.get(holder);
     if (known === undefined || known.held.get(position) !== epoch) return;
-    const deliveryCount = known.take(position);
+    const deliveryCount = known.forget(position);
     const requests = this.queue.path?.requests ?? null;
     const isUnknown = outcome === SettleOutcome.unsent && !this.queue.hasFeature('amqp_1_0');
     const sent = isUnknown ? SettleOutcome.requeue : outcome;
@@ -263,11 +263,7 @@ export class RemoteHolders {
   }
 
   endAll(reason: CancelReason): void {
-    for (const [id, holder] of [...this.holders]) {
-      const { sink } = holder;
-      this.drop(id);
-      sink?.onCancelled(id, reason);
-    }
+    for (const id of [...this.holders.keys()]) this.end(id, reason);
     this.settles.clear();
   }
 
@@ -275,11 +271,10 @@ export class RemoteHolders {
   onUnavailable(): void {
     const { definition } = this.queue;
     if (isTakenOver(definition, null)) this.endAll('unavailable');
-    for (const [id, { request, sink }] of [...this.holders]) {
-      if (request === null || !(request.isCancelledOnFailover || isTakenOver(definition, request.description.user)))
-        continue;
-      this.drop(id);
-      sink?.onCancelled(id, 'unavailable');
+    for (const [id, { request }] of [...this.holders]) {
+      if (request === null) continue;
+      if (request.isCancelledOnFailover || isTakenOver(definition, request.description.user))
+        this.end(id, 'unavailable');
     }
   }
 

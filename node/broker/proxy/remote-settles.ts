@@ -4,13 +4,13 @@
  *
  * Source: replication rule 33.
  */
+import { invariant, isChecking } from '../../../proto/base/invariant.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
-import type { QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
-import { HELD_MAX, type HeldMessage } from '../../../proto/peer/queue-frames.ts';
+import { HELD_MAX, type HeldMessage, type QueueRequestHandler } from '../../../proto/peer/queue-frames.ts';
 import { type HolderId, type Modification, SettleOutcome, WAITING_ANNOTATIONS_BYTES_MAX } from '../queue/queue.ts';
 
 /** A run of `count` consecutive settles, whose numbers and positions rise by one. */
-class SettleRun {
+interface SettleRun {
   number: number;
   readonly holder: HolderId;
   readonly epoch: number;
@@ -20,41 +20,7 @@ class SettleRun {
   readonly change: Modification | undefined;
   /** The count of the delivery that a change answers. */
   readonly deliveryCount: number;
-  count = 1;
-
-  constructor(
-    number: number,
-    holder: HolderId,
-    epoch: number,
-    position: number,
-    outcome: SettleOutcome,
-    change: Modification | undefined,
-    deliveryCount: number,
-  ) {
-    this.number = number;
-    this.holder = holder;
-    this.epoch = epoch;
-    this.position = position;
-    this.outcome = outcome;
-    this.change = change;
-    this.deliveryCount = deliveryCount;
-  }
-
-  /** Adds the next settle if it continues this run. */
-  extend(number: number, holder: HolderId, epoch: number, position: number, outcome: SettleOutcome): boolean {
-    if (number !== this.number + this.count) return false; // `forgetReturned` leaves gaps
-    if (position !== this.position + this.count || holder !== this.holder || epoch !== this.epoch) return false;
-    if (outcome !== this.outcome || this.count === HELD_MAX || this.change !== undefined) return false;
-    this.count++;
-    return true;
-  }
-
-  /** Removes the first `count` settles, which have been answered. */
-  drop(count: number): void {
-    this.number += count;
-    this.position += count;
-    this.count -= count;
-  }
+  count: number;
 }
 
 export class RemoteSettles {
@@ -81,9 +47,12 @@ export class RemoteSettles {
   ): void {
     const number = ++this.lastNumber;
     const kept = change === undefined ? change : this.withinLimit(change);
-    if (kept !== undefined || this.runs.peekLast()?.extend(number, holder, epoch, position, outcome) !== true) {
-      this.runs.push(new SettleRun(number, holder, epoch, position, outcome, kept, deliveryCount));
-    }
+    const last = this.runs.peekLast();
+    const isAlike = last?.holder === holder && last.epoch === epoch && last.outcome === outcome;
+    // `forgetReturned` leaves gaps in the numbers.
+    const isNext = isAlike && number === last.number + last.count && position === last.position + last.count;
+    if (isNext && last.count < HELD_MAX && last.change === undefined && kept === undefined) last.count++;
+    else this.runs.push({ number, holder, epoch, position, outcome, change: kept, deliveryCount, count: 1 });
     this.count++;
     writer?.onSettle(this.queueId, number, holder, epoch, position, outcome, 1, kept);
   }
@@ -101,11 +70,15 @@ export class RemoteSettles {
     for (let first = this.runs.peek(); first !== null && first.number <= through; first = this.runs.peek()) {
       const answered = Math.min(first.count, through - first.number + 1);
       this.count -= answered;
-      first.drop(answered);
+      first.number += answered;
+      first.position += answered;
+      first.count -= answered;
       if (first.count > 0) return;
       this.annotationsBytes -= first.change?.annotations?.length ?? 0;
       this.runs.shift();
     }
+    if (isChecking)
+      invariant(this.runs.length > 0 || this.count + this.annotationsBytes === 0, 'answered settles are not counted');
   }
 
   /** Adds the messages of the holder's unanswered settles to `found`, until it has `countMax`. */

@@ -109,13 +109,13 @@ export class Announcer implements PublisherSink, Flushable {
     }
     const message = messageOf(new Address(exchange.definition.name, routingKey), properties, body);
     const matches = this.router.route(vhost, exchange, routingKey, NO_KEYS, message);
-    const targets = matches.queues
-      .map((queue) => this.writer.target(queue))
-      .filter((target) => target.isFlowOpen && target.pendingCount < PENDING_COUNT_MAX);
-    if (targets.length < matches.queues.length) this.countDrop(exchange.definition.name);
+    const lines = matches.queues
+      .map((queue) => this.writer.lineTo(queue))
+      .filter((line) => !line.isPaused && line.pendingCount < PENDING_COUNT_MAX);
+    if (lines.length < matches.queues.length) this.countDrop(exchange.definition.name);
     exchange.counters.publishIn++;
-    exchange.counters.publishOut += targets.length;
-    if (targets.length > 0) this.writer.write(targets, message, ++this.lastToken);
+    exchange.counters.publishOut += lines.length;
+    if (lines.length > 0) this.writer.write(lines, message, ++this.lastToken);
   }
 }
 

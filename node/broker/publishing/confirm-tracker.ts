@@ -10,7 +10,7 @@
  *
  * The message is kept because it is published again if a queue answers `moved`.
  */
-import { invariant } from '../../../proto/base/invariant.ts';
+import { invariant, isChecking } from '../../../proto/base/invariant.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 
 /** Initial size of the ring. V8 keeps typed arrays of up to 64 bytes in its own heap, which is cheaper. */
@@ -93,7 +93,7 @@ export class ConfirmTracker {
     if (++this.remaining[slot]! > PLAIN_ANSWERS) this.countCopies(slot, 1);
   }
 
-  /** Counts an answer. Returns true if it was the last one: the caller then reads `wasRejected` and calls `close`. */
+  /** Counts an answer. Returns true if it was the last one: the caller then calls `close`. */
   answer(token: number, isRejected: boolean): boolean {
     const slot = this.slotOf(token);
     if (isRejected) this.takers[slot] = 0;
@@ -106,19 +106,12 @@ export class ConfirmTracker {
     this.takers[this.slotOf(token)]! -= queueCount;
   }
 
-  wasRejected(token: number): boolean {
-    return this.takers[this.slotOf(token)]! <= 0;
-  }
-
   message(token: number): Message {
     return this.messages[this.slotOf(token)]!;
   }
 
-  has(token: number): boolean {
-    return this.find(token) !== -1;
-  }
-
-  close(token: number): void {
+  /** Returns whether the publish was accepted. */
+  close(token: number): boolean {
     const slot = this.slotOf(token);
     this.live--;
     if (this.live === 0) {
@@ -131,6 +124,9 @@ export class ConfirmTracker {
       this.head = (this.head + 1) & this.mask;
       this.span--;
     }
+    if (isChecking)
+      invariant(this.live > 0 || this.liveBytes + this.fanOutBytes === 0, 'answered publishes use no memory');
+    return this.takers[slot]! > 0;
   }
 
   /** Frees the ring if no token is pending. */

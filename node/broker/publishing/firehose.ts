@@ -113,8 +113,8 @@ export class Firehose implements PublisherSink {
     const matches: Matches = this.router.route(vhost, exchange, routingKey, NO_KEYS, copy);
     // Tracing blocks no publisher, so a blocked queue gets no copy. Nor does a stalled one that has used its share.
     const free = matches.queues.filter((queue) => this.peerAlarms.reasonFor(queue) === null);
-    const targets = free.map((queue) => this.writer.target(queue)).filter((it) => it.isFlowOpen || !it.isStalled);
-    if (targets.length > 0) this.writer.write(targets, copy, ++this.lastToken);
+    const lines = free.map((queue) => this.writer.lineTo(queue)).filter((it) => !it.isPaused || !it.isStalled);
+    if (lines.length > 0) this.writer.write(lines, copy, ++this.lastToken);
     this.isTracing = false;
   }
 

@@ -29,7 +29,7 @@ import type { Topology } from '../topology/topology.ts';
 import type { Vhost } from '../topology/vhost.ts';
 import type { Firehose } from './firehose.ts';
 import { permissionRefusal, topicRefusal } from './permissions.ts';
-import type { PublishTarget } from './publish-target.ts';
+import type { PublishLine } from './publish-line.ts';
 import { QueueWriter, type QueueWriterContext } from './queue-writer.ts';
 
 /** A publisher keeps its latest route outside the budget of the caches. So the budget can empty a route with more queues. */
@@ -51,7 +51,7 @@ class PublisherRoute implements Route {
   readonly vhost: Vhost;
   readonly exchange: Exchange;
   /** Empty when `isPerMessage`. */
-  targets: readonly PublishTarget[];
+  lines: readonly PublishLine[];
   isPerMessage: boolean;
   readonly topic: string | null;
 
@@ -60,7 +60,7 @@ class PublisherRoute implements Route {
     address: Address,
     vhost: Vhost,
     exchange: Exchange,
-    targets: readonly PublishTarget[],
+    lines: readonly PublishLine[],
     isPerMessage: boolean,
     topic: string | null,
   ) {
@@ -68,19 +68,19 @@ class PublisherRoute implements Route {
     this.address = address;
     this.vhost = vhost;
     this.exchange = exchange;
-    this.targets = targets;
+    this.lines = lines;
     this.isPerMessage = isPerMessage;
     this.topic = topic;
   }
 
   get queueCount(): number {
-    return this.targets.length;
+    return this.lines.length;
   }
 
-  /** Makes the route stale, and frees its targets. A message that still uses it is routed again. */
+  /** Makes the route stale, and frees its lines. A message that still uses it is routed again. */
   clear(): boolean {
     this.generation = -1;
-    this.targets = [];
+    this.lines = [];
     this.isPerMessage = true;
     return false;
   }
@@ -140,13 +140,13 @@ export class BrokerPublisher implements Publisher {
     const matches = router.route(vhost, exchange, routingKey, NO_KEYS, null, topic);
     // Starting or stopping a trace increases the generation of routes, so this flag is never stale.
     const isPerMessage = matches.isPerMessage || vhost.isTraced;
-    const targets = isPerMessage ? [] : matches.queues.map((queue) => this.writer.target(queue));
+    const lines = isPerMessage ? [] : matches.queues.map((queue) => this.writer.lineTo(queue));
     // Topics with the same key must not share an Address, because its identity tells the publisher the route.
     const address = topic?.includes('.')
       ? new Address(exchangeName, routingKey)
-      : addressOf(targets, exchangeName, routingKey);
-    const route = new PublisherRoute(topology.generation, address, vhost, exchange, targets, isPerMessage, topic);
-    if (targets.length > SMALL_ROUTE_QUEUES_MAX) caches.keep(route, ROUTE_BYTES_PER_QUEUE * targets.length);
+      : addressOf(lines, exchangeName, routingKey);
+    const route = new PublisherRoute(topology.generation, address, vhost, exchange, lines, isPerMessage, topic);
+    if (lines.length > SMALL_ROUTE_QUEUES_MAX) caches.keep(route, ROUTE_BYTES_PER_QUEUE * lines.length);
     return route;
   }
 
@@ -172,17 +172,17 @@ export class BrokerPublisher implements Publisher {
     const counters = route.exchange.counters;
     counters.publishIn++;
     if (route.isPerMessage || message.extraRoutingKeys.length > 0) return this.publishByMessage(route, message, token);
-    const targets = route.targets;
-    if (targets.length > 1) message.retain();
-    counters.publishOut += targets.length;
-    this.meters.onPublish(this.identity.vhost, message, targets.length);
-    return targets.length === 0 ? this.unroutable(route) : this.writer.write(targets, message, token);
+    const lines = route.lines;
+    if (lines.length > 1) message.retain();
+    counters.publishOut += lines.length;
+    this.meters.onPublish(this.identity.vhost, message, lines.length);
+    return lines.length === 0 ? this.unroutable(route) : this.writer.write(lines, message, token);
   }
 
   wouldRoute(route: Route, message: Message | null): boolean {
     invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
-    if (message === null) return route.isPerMessage || route.targets.length > 0;
-    if (!route.isPerMessage && message.extraRoutingKeys.length === 0) return route.targets.length > 0;
+    if (message === null) return route.isPerMessage || route.lines.length > 0;
+    if (!route.isPerMessage && message.extraRoutingKeys.length === 0) return route.lines.length > 0;
     const matches = this.walk(route, message);
     return matches.fault !== null || matches.queues.length + matches.replies.length > matches.copyCount;
   }
@@ -192,7 +192,7 @@ export class BrokerPublisher implements Publisher {
     const { peerAlarms } = this.context;
     if (!peerAlarms.isAny) return null;
     const isPerMessage = route.isPerMessage || message.extraRoutingKeys.length > 0;
-    const queues = isPerMessage ? this.walk(route, message).queues : route.targets.map((it) => it.destination);
+    const queues = isPerMessage ? this.walk(route, message).queues : route.lines.map((it) => it.destination);
     const blocked = queues.find((queue) => !queue.isBestEffort && peerAlarms.reasonFor(queue, true) !== null);
     return peerAlarms.reasonFor(blocked ?? null, true);
   }
@@ -200,7 +200,7 @@ export class BrokerPublisher implements Publisher {
   mayStore(route: Route, message: Message): boolean {
     invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
     if (route.isPerMessage || message.extraRoutingKeys.length > 0 || !this.isCurrent(route)) return true;
-    for (const { destination } of route.targets) {
+    for (const { destination } of route.lines) {
       const { isDurable, type } = destination.queue.definition;
       if (isDurable && (message.isPersistent || type !== 'classic')) return true;
     }
@@ -216,7 +216,7 @@ export class BrokerPublisher implements Publisher {
   }
 
   get pauseReason(): string {
-    return `back-pressure from ${this.writer.slowestTarget?.describe() ?? 'a queue'}`;
+    return `back-pressure from ${this.writer.slowestLine?.describe() ?? 'a queue'}`;
   }
 
   close(): void {
@@ -233,18 +233,18 @@ export class BrokerPublisher implements Publisher {
       return PublishResult.rejected;
     }
     // Copy the matches: a queue may dead-letter another message, and routing that one overwrites them.
-    const targets: PublishTarget[] = [];
-    for (let i = 0; i < matches.queues.length; i++) targets.push(this.writer.target(matches.queues[i]!));
+    const lines: PublishLine[] = [];
+    for (let i = 0; i < matches.queues.length; i++) lines.push(this.writer.lineTo(matches.queues[i]!));
     const replies = matches.replies.length;
-    route.exchange.counters.publishOut += targets.length + replies - matches.storedCount;
-    this.meters.onPublish(this.identity.vhost, message, targets.length + replies);
+    route.exchange.counters.publishOut += lines.length + replies - matches.storedCount;
+    this.meters.onPublish(this.identity.vhost, message, lines.length + replies);
     for (let i = 0; i < replies; i++) {
       const reply = matches.replies[i]!;
       reply.deliver(message);
       this.writer.onReplySent(reply.nodeId);
     }
-    if (route.vhost.isTraced) this.trace(route.vhost, message, targets);
-    if (targets.length > 0) return this.writer.write(targets, message, token);
+    if (route.vhost.isTraced) this.trace(route.vhost, message, lines);
+    if (lines.length > 0) return this.writer.write(lines, message, token);
     return replies > 0 ? PublishResult.accepted : this.unroutable(route);
   }
 
@@ -254,8 +254,8 @@ export class BrokerPublisher implements Publisher {
     return PublishResult.unroutable;
   }
 
-  private trace(vhost: Vhost, message: Message, targets: readonly PublishTarget[]): void {
-    const names = targets.map((target) => target.destination.queue.definition.name);
+  private trace(vhost: Vhost, message: Message, lines: readonly PublishLine[]): void {
+    const names = lines.map((line) => line.destination.queue.definition.name);
     this.context.firehose.onPublished(this.identity, this.channelNumber, vhost, message, names);
   }
 
@@ -269,8 +269,8 @@ export class BrokerPublisher implements Publisher {
  * Returns the Address for a route. Routes to a single queue with the same exchange and key share one object, because
  * consumers use that object as the cache key for their encoded delivery method.
  */
-function addressOf(targets: readonly PublishTarget[], exchange: string, routingKey: string): Address {
-  const only = targets.length === 1 ? targets[0]!.destination : null;
+function addressOf(lines: readonly PublishLine[], exchange: string, routingKey: string): Address {
+  const only = lines.length === 1 ? lines[0]!.destination : null;
   const last = only === null ? null : only.lastAddress;
   if (last !== null && last.routingKey === routingKey && last.exchange === exchange) return last;
   const address = new Address(exchange, routingKey);

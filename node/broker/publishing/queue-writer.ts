@@ -1,48 +1,32 @@
 /**
- * Gives each message to its queues and combines their answers into one result. Clients' publishers, dead-lettering and
- * the broker's own messages all use it. It does no routing.
+ * Gives each message to the lines of its queues (publish-line.ts), and combines their answers into one result. Clients'
+ * publishers, dead-lettering and the broker's own messages all use it. It does no routing.
  *
- * A result that is known immediately is returned; other results go to the sink. If a queue answers `moved`, the publish
- * is retried at the end of the turn, and later with growing pauses. Newer messages never overtake it. If too many
- * publishes are pending, the publisher is paused.
- *
- * If a queue has no leader, publishes of clients are rejected, unless the sink has `waitsForLeaders`. A queue writer
- * with the role `retrying`, as for dead letters, retries a limited number of such publishes instead. Only that writer
- * waits for the queues of QoS 0 subscriptions (best-effort.ts).
- *
- * Messages for a queue that the alarm of another node blocks are held (blocked-targets.ts), if the sink has
- * `onBlocked`. The other queues of such a message get it at once.
+ * A result that is known immediately is returned; other results go to the sink. The publisher is paused while one of its
+ * lines is paused, or while too many publishes are pending. It is blocked while one of its lines is blocked, or after it
+ * has sent a direct reply to a node that is low on memory.
  *
  * A message with very many queues reaches them over several turns (wide-fanout.ts). In a transaction, a large body
  * is no reason for that, because the transaction should be stored in one commit.
  *
- * Hot path: `write` and `onPublished`.
+ * Hot path: `write` and `onAnswer`.
  */
 import type { Cache, CacheBudget } from '../../../proto/base/cache-budget.ts';
-import type { Clock } from '../../../proto/base/clock.ts';
+import { invariant, isChecking } from '../../../proto/base/invariant.ts';
 import { LazyMap, LazySet } from '../../../proto/base/lazy-map.ts';
-import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
+import { type Flushable, TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { MessageStore } from '../../../storage/messages/message-store.ts';
 import type { PeerAlarms, PeerAlarmWatcher, PeerBlock } from '../alarms/peer-alarms.ts';
-import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
+import type { DeadlineItem } from '../base/deadlines.ts';
 import type { QueueDestination } from '../exchange/binding.ts';
 import { type PublisherSink, PublishResult } from '../front-end/session.ts';
-import { DEAD_LETTERS_BYTES_MAX, DEAD_LETTERS_COUNT_MAX } from '../queue/dead-letters/pending-dead-letters.ts';
-import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts';
-import { deadLettersRefused } from '../queue/settings/arguments.ts';
-import { UnusableQueue } from '../queue/unusable-queue.ts';
-import { BlockedTargets, type BlockedWriter } from './blocked-targets.ts';
+import type { GateContext } from '../proxy/publish-gate.ts';
+import type { WaitingMemory } from '../proxy/waiting-memory.ts';
+import { PublishOutcome, type Queue } from '../queue/queue.ts';
 import { ConfirmTracker } from './confirm-tracker.ts';
-import { PublishTarget } from './publish-target.ts';
-import {
-  AT_ONCE_COUNT_MAX,
-  isWide,
-  WAITING_BYTES_MAX,
-  WaitingTargets,
-  type WideFanout,
-  type WideWriter,
-} from './wide-fanout.ts';
+import { type LineOwner, PublishLine } from './publish-line.ts';
+import { AT_ONCE_COUNT_MAX, isWide, Turns, WAITING_BYTES_MAX, type WideFanout } from './wide-fanout.ts';
 import type { PausedPublisher, WindDown } from './wind-down.ts';
 
 /**
@@ -58,472 +42,310 @@ export const PENDING_BYTES_MAX = 64 * 1024 * 1024;
  */
 export const FAN_OUT_BYTES_MAX = 16 * 1024 * 1024;
 
-/** Limits of one queue's dead letters that wait for a queue without a leader. Higher limits could stall the source. */
-const AWAY_COUNT_MAX = DEAD_LETTERS_COUNT_MAX / 2;
-const AWAY_BYTES_MAX = DEAD_LETTERS_BYTES_MAX / 2;
+/** The size of a line, with its place in the table. */
+const LINE_BYTES = 350;
+/** Estimated memory that waiting messages keep alive after a close: the writer, and if it is blocked, its connection. */
+const WRITER_BYTES = 2 * 1024;
+const CONNECTION_BYTES = 16 * 1024;
 
-const ATTEMPTS_PER_TURN = 3;
-const RETRY_MS_MIN = 10;
-const RETRY_MS_MAX = 500;
-/** The size of a target, with its place in the table. */
-const TARGET_BYTES = 250;
-
-export interface QueueWriterContext {
-  readonly clock: Clock;
-  readonly turn: TurnQueue;
-  readonly deadlines: Deadlines;
+export interface QueueWriterContext extends GateContext {
   readonly store: Pick<MessageStore, 'hurry'>;
   readonly peerAlarms: PeerAlarms;
-  /** Null for the writers that it uses itself. */
-  readonly bestEffort: { write(destination: QueueDestination, message: Message): void } | null;
+  readonly wideFanout: WideFanout;
   readonly windDown?: WindDown;
-  /** Absent for writers with a single queue. */
-  readonly wideFanout?: WideFanout;
   readonly caches?: CacheBudget;
 }
 
-export class QueueWriter
-  implements PublishSink, Flushable, DeadlineItem, PeerAlarmWatcher, BlockedWriter, PausedPublisher, WideWriter, Cache
-{
+export class QueueWriter implements LineOwner, Flushable, DeadlineItem, PeerAlarmWatcher, PausedPublisher, Cache {
   readonly turnStage = TurnStage.queues;
   isDirty = false;
   deadlineIndex = -1;
   deadlineAtMs = 0;
+  readonly role: LineOwner['role'];
+  sink: PublisherSink;
+  readonly tracker = new ConfirmTracker();
+  readonly memory: WaitingMemory;
+  isClosed = false;
   isSentAway = false;
-  /** If true, a queue that was deleted before it stored a message has rejected it. Otherwise, that counts as accepted. */
-  rejectsIfDeleted = false;
+  hasFanOut = false;
   private readonly context: QueueWriterContext;
-  private readonly sink: PublisherSink;
-  private readonly role: 'client' | 'retrying' | 'broker';
-  private readonly tracker = new ConfirmTracker();
-  private readonly targets = new LazyMap<number, PublishTarget>();
-  private readonly movedTargets = new LazySet<PublishTarget>();
+  private readonly lines = new LazyMap<number, PublishLine>();
+  /** The number of lines in each condition. A `WindDown` counts as a paused line. */
+  private readonly counts = { waiting: 0, paused: 0, stalled: 0 };
+  private readonly retries = new LazySet<PublishLine>();
+  private readonly blockedLines = new LazySet<PublishLine>();
   /** Null if the sink ignores the alarms of other nodes. */
   private readonly peerAlarms: PeerAlarms | null;
-  /** Null until such an alarm blocks this publisher. */
-  private blocked: BlockedTargets | null = null;
-  /** Null until a message has very many queues. */
-  private waiting: WaitingTargets | null = null;
+  private block: PeerBlock | null = null;
+  /** The node to which the publisher has sent a direct reply during its alarm. */
+  private replyNodeId: string | null = null;
+  /** Null until a line has to wait for its turn. */
+  private turns: Turns | null = null;
   /** Null except during `queuesOf`. */
-  private pendingTargets: Set<PublishTarget> | null = null;
-  private isCheckDue = false;
-  private lastQueue: Queue | null = null;
-  private lastTarget: PublishTarget | null = null;
-  /** Targets that have asked for a pause. A `WindDown` counts as one. */
-  private closedTargets = 0;
-  /** The last target that has asked for a pause. */
-  private pausedBy: PublishTarget | null = null;
-  private stalledTargets = 0;
-  /** True once a message has had several queues. */
-  private hasFanOut = false;
+  private pendingLines: Set<PublishLine> | null = null;
+  /** The last line that has asked for a pause. */
+  private pausedBy: PublishLine | null = null;
   private isOverLimit = false;
   private isFlowOpen = true;
-  private isClosed = false;
 
-  constructor(context: QueueWriterContext, sink: PublisherSink, role: QueueWriter['role'] = 'broker') {
+  constructor(context: QueueWriterContext, sink: PublisherSink, role: LineOwner['role'] = 'broker') {
     this.context = context;
     this.sink = sink;
     this.role = role;
+    this.memory = context.memory;
     this.peerAlarms = sink.onBlocked === undefined ? null : context.peerAlarms;
   }
 
-  /** Returns the target for a queue, and creates it on first use. */
-  target(destination: QueueDestination): PublishTarget {
-    return this.targets.get(destination.queue.id) ?? this.list(new PublishTarget(destination));
+  /** Returns the line for a queue, and creates it on first use. */
+  lineTo(destination: QueueDestination): PublishLine {
+    return this.lines.get(destination.queue.id) ?? this.list(new PublishLine(this, destination));
   }
 
-  /** Returns the target that has the state for the same queue. */
-  private current(target: PublishTarget): PublishTarget {
-    return target.isListed ? target : (this.targets.get(target.destination.queue.id) ?? this.list(target));
+  /** Returns the line that has the state for the same queue. */
+  private current(line: PublishLine): PublishLine {
+    return line.isListed ? line : (this.lines.get(line.destination.queue.id) ?? this.list(line));
   }
 
-  private list(target: PublishTarget): PublishTarget {
-    this.context.caches?.keep(this, TARGET_BYTES);
-    this.targets.set(target.destination.queue.id, target);
-    target.isListed = true;
-    return target;
+  private list(line: PublishLine): PublishLine {
+    if (this.role !== 'best-effort') this.context.caches?.keep(this, LINE_BYTES);
+    this.lines.set(line.destination.queue.id, line);
+    line.isListed = true;
+    return line;
   }
 
   /**
-   * Forgets the idle targets. There is one for each publisher and queue, and it keeps a deleted queue in memory. One
-   * queue that ends with this node stays, because `waitingFor` needs it.
+   * Forgets the idle lines, which keep deleted queues in memory. One queue that ends with this node stays, because
+   * `waitingFor` needs it.
    */
   clear(): boolean {
-    const ending = [...this.targets.values()].findLast(({ destination: { queue, isGone } }) => {
+    const ending = [...this.lines.values()].findLast(({ destination: { queue, isGone } }) => {
       return !isGone && queue.waitsForNodes === undefined && queue.definition.owner !== null;
     });
-    for (const [id, target] of this.targets.entries()) {
-      target.isListed = !target.isIdle || target === ending;
-      if (!target.isListed) this.targets.delete(id);
+    for (const [id, line] of this.lines.entries()) {
+      line.isListed = !line.isIdle || line === ending;
+      if (!line.isListed) this.lines.delete(id);
     }
-    this.lastQueue = this.lastTarget = this.pausedBy = null;
+    this.pausedBy = null;
     this.tracker.shrink();
-    return this.targets.size > 0;
+    return this.lines.size > 0;
   }
 
-  /** Publishes a message. @param targets at least one, without duplicates */
-  write(targets: readonly PublishTarget[], message: Message, token: number): PublishResult {
-    if (this.peerAlarms?.isAny === true) for (const target of targets) this.checkAlarm(this.current(target));
-    const isSpread = targets.length > 1 && this.beginFanOut(targets.length, message);
+  /** Publishes a message. @param lines at least one, without duplicates */
+  write(lines: readonly PublishLine[], message: Message, token: number): PublishResult {
+    if (this.peerAlarms?.isAny === true) for (const line of lines) this.checkAlarm(this.current(line));
+    const isSpread = lines.length > 1 && this.beginFanOut(lines.length, message);
     let isPending = false;
     let isRejected = false;
     let endedCount = 0;
-    for (let i = 0; i < targets.length; i++) {
-      const outcome = this.give(this.current(targets[i]!), message, token, isSpread);
+    for (let i = 0; i < lines.length; i++) {
+      const line = this.current(lines[i]!);
+      const outcome = line.publish(message, token, isSpread);
       if (outcome === PublishOutcome.pending) {
         // Expect one extra answer, given after the loop, so that the token can't complete during the loop.
         if (isPending) this.tracker.expect(token);
-        else this.tracker.open(token, message, 2, targets.length);
+        else this.tracker.open(token, message, 2, lines.length);
         isPending = true;
-        this.pendingTargets?.add(this.current(targets[i]!));
+        this.pendingLines?.add(line);
       } else if (outcome === PublishOutcome.rejected) isRejected = true;
-      else if (outcome === PublishOutcome.unavailable && ++endedCount === targets.length) isRejected = true;
+      else if (outcome === PublishOutcome.unavailable && ++endedCount === lines.length) isRejected = true;
     }
     if (isPending && endedCount > 0) this.tracker.omit(token, endedCount);
     if (isPending && !this.tracker.answer(token, isRejected)) {
-      if (!this.isOverLimit) this.checkLimit();
-      if (this.tracker.isAtMost && !isSpread) this.hurry(targets);
+      if (!this.isOverLimit) this.updateFlow();
+      if (this.tracker.isAtMost && !isSpread && this.role !== 'best-effort') this.hurry(lines);
       if (this.context.windDown?.publishers) this.pauseForClose(this.context.windDown.publishers);
       return PublishResult.pending;
     }
-    if (isPending) {
-      isRejected = this.tracker.wasRejected(token);
-      this.tracker.close(token);
-    }
+    if (isPending) isRejected = !this.tracker.close(token);
     return isRejected ? PublishResult.rejected : PublishResult.accepted;
   }
 
   /** See `Publisher`. */
   queuesOf(publish: () => void): Queue[] | null {
-    this.pendingTargets = new Set();
+    this.pendingLines = new Set();
     publish();
-    const targets = [...this.pendingTargets];
-    this.pendingTargets = null;
-    const isGiven = targets.every(({ buffered }) => buffered.length === 0);
-    return isGiven ? targets.map(({ destination }) => destination.queue) : null;
+    const lines = [...this.pendingLines];
+    this.pendingLines = null;
+    return lines.every(({ state }) => state === 'open') ? lines.map(({ destination }) => destination.queue) : null;
   }
 
   /** Returns whether the message must be spread over several turns. */
   private beginFanOut(queueCount: number, message: Message): boolean {
     this.hasFanOut = true;
-    if (this.context.wideFanout === undefined) return false;
-    return this.isTransactional ? queueCount > AT_ONCE_COUNT_MAX : isWide(queueCount, message);
+    return this.sink.isTransactional === true ? queueCount > AT_ONCE_COUNT_MAX : isWide(queueCount, message);
   }
 
   /** Asks for an immediate commit, because the client is probably waiting for a confirm before it sends more. */
-  private hurry(targets: readonly PublishTarget[]): void {
+  private hurry(lines: readonly PublishLine[]): void {
     this.context.store.hurry();
-    for (const { destination } of targets) if (!destination.isBestEffort) destination.queue.hurry?.();
+    for (const { destination } of lines) if (!destination.isBestEffort) destination.queue.hurry?.();
   }
 
-  /** Stops calls of the sink. Pending publishes are still completed, unless the node has no room to hold them. */
+  /** Stops calls of the sink. Pending publishes are still completed, unless waiting-rules.ts says otherwise. */
   close(): void {
     this.isClosed = true;
     this.context.caches?.release(this, 0);
-    for (const { outstanding, destination } of this.targets.values()) {
-      if (outstanding > 0) destination.queue.onSinkClosed?.();
-    }
-    this.blocked?.close();
-    this.updateWatch();
+    this.replyNodeId = null;
+    for (const line of this.lines.values()) line.onSenderEnded();
+    this.checkAlarms();
   }
 
-  onPublished(queue: Queue, token: number, outcome: PublishOutcome): void {
-    const target = queue === this.lastQueue ? this.lastTarget! : this.targetOf(queue);
-    target.outstanding--;
-    const told = isRefusal(outcome) ? this.afterRefusal(target, outcome, this.tracker.message(token)) : outcome;
-    if (told === PublishOutcome.moved) {
-      const message = this.tracker.message(token);
-      // The failed leader may have accepted the message.
-      if (outcome === PublishOutcome.unavailable) message.isRepeated = true;
-      target.buffer(token, message);
-      this.setMoved(target);
-    } else {
-      target.attempts = 0;
-      this.answered(token, told);
-    }
-    if (target.isMoved && target.outstanding === 0) this.retryLater(target);
-  }
-
-  onFlow(queue: Queue, isOpen: boolean): void {
-    const target = this.targets.get(queue.id);
-    if (target !== undefined) this.setTargetFlow(target, isOpen);
-  }
-
-  onStalled(queue: Queue, isStalled: boolean): void {
-    const target = this.targets.get(queue.id);
-    if (target === undefined || target.isStalled === isStalled) return;
-    target.isStalled = isStalled;
-    this.stalledTargets += isStalled ? 1 : -1;
-    this.checkLimit();
-    if (!this.isClosed) this.sink.onQueueStalled?.(this.stalledTargets > 0);
-  }
-
-  get isTransactional(): boolean {
-    return this.sink.isTransactional === true;
-  }
-
-  get ignoresResults(): boolean {
-    return this.sink.ignoresResults === true;
-  }
-
-  /** The target that has paused the publisher, or else the one with the most pending publishes. */
-  get slowestTarget(): PublishTarget | null {
-    if (this.pausedBy?.isFlowOpen === false) return this.pausedBy;
-    let slowest: PublishTarget | null = null;
-    for (const target of this.targets.values()) {
-      if (!target.isFlowOpen) return target;
-      if (target.pendingCount > (slowest?.pendingCount ?? 0)) slowest = target;
+  /** The line that has paused the publisher, or else the one with the most pending publishes. */
+  get slowestLine(): PublishLine | null {
+    if (this.pausedBy?.isPaused === true) return this.pausedBy;
+    let slowest: PublishLine | null = null;
+    for (const line of this.lines.values()) {
+      if (line.isPaused) return line;
+      if (line.pendingCount > (slowest?.pendingCount ?? 0)) slowest = line;
     }
     return slowest;
   }
 
   get stuckQueue(): string | null {
-    for (const target of this.targets.values()) if (target.isStuck && target.pendingCount > 0) return target.describe();
-    return null;
+    return [...this.lines.values()].find(({ stuckText }) => stuckText !== null)?.stuckText ?? null;
   }
 
-  /** Retries publishes to queues whose leader has moved. Runs at the end of the turn. */
-  flush(): void {
-    if (this.isCheckDue) this.checkAlarms();
-    for (const target of [...this.movedTargets.values()]) {
-      if (target.outstanding === 0 && target.alarm === null) this.askAgain(target);
-    }
-  }
-
-  /** Called when the pause before a retry has ended. */
-  advance(): void {
-    this.context.turn.markDirty(this);
-  }
-
-  private give(target: PublishTarget, message: Message, token: number, isSpread: boolean): PublishOutcome {
-    if ((isSpread || target.waitingBytes > 0) && target.alarm === null && !target.isMoved) {
-      return this.spread(target, message, token);
-    }
-    if (this.isBestEffort(target)) return this.giveBestEffort(target, message);
-    if (target.alarm !== null) {
-      this.blocked!.hold(target, message, token);
-      return PublishOutcome.pending;
-    }
-    if (target.isMoved) {
-      if (target.isAway && !this.mayWait(message)) return PublishOutcome.rejected;
-      target.buffer(token, message);
-      return PublishOutcome.pending;
-    }
-    // Count the publish before the call, because the queue may answer an earlier token during the call.
-    target.outstanding++;
-    const told = target.destination.queue.publish(message, this, token);
-    if (told === PublishOutcome.pending) return told;
-    target.outstanding--;
-    const outcome = isRefusal(told) ? this.afterRefusal(target, told, message) : told;
-    if (outcome !== PublishOutcome.moved) return outcome;
-    target.buffer(token, message);
-    this.setMoved(target);
-    if (target.outstanding === 0) this.retryLater(target);
-    return PublishOutcome.pending;
-  }
-
-  private giveBestEffort({ destination }: PublishTarget, message: Message): PublishOutcome {
-    this.context.bestEffort!.write(destination, message);
-    return PublishOutcome.accepted;
-  }
-
-  private isBestEffort({ destination }: PublishTarget): boolean {
-    return destination.isBestEffort && this.role !== 'retrying' && this.context.bestEffort !== null;
-  }
-
-  private answered(token: number, outcome: PublishOutcome): void {
-    if (outcome === PublishOutcome.unavailable) this.tracker.omit(token, 1);
-    if (!this.tracker.answer(token, outcome === PublishOutcome.rejected)) {
-      if (this.isOverLimit) this.checkLimit();
-      return;
-    }
-    const isAccepted = !this.tracker.wasRejected(token);
-    this.tracker.close(token);
-    if (this.isOverLimit) this.checkLimit();
-    if (!this.isClosed) this.sink.onPublishDone(token, isAccepted);
-  }
-
-  private targetOf(queue: Queue): PublishTarget {
-    // The target exists, because it is kept while it has unanswered publishes.
-    const target = this.targets.get(queue.id)!;
-    this.lastQueue = queue;
-    this.lastTarget = target;
-    return target;
-  }
-
-  // Cold: the leader of a queue has moved.
-
-  private setMoved(target: PublishTarget): void {
-    if (target.isMoved) return;
-    target.isMoved = true;
-    target.attempts++;
-    this.movedTargets.add(target);
-    // Back-pressure from the former leader does not apply to the new one.
-    this.setTargetFlow(target, true);
-  }
-
-  private retryLater(target: PublishTarget): void {
-    if (target.attempts < ATTEMPTS_PER_TURN) {
-      this.context.turn.markDirty(this);
-      return;
-    }
-    const pauseMs = Math.min(RETRY_MS_MIN * 2 ** (target.attempts - ATTEMPTS_PER_TURN), RETRY_MS_MAX);
-    const atMs = this.context.clock.monotonicMs() + pauseMs;
-    // All targets share one deadline. The earliest one wins, and all targets are retried then.
-    if (this.deadlineIndex === -1 || atMs < this.deadlineAtMs) this.context.deadlines.set(this, atMs);
-  }
-
-  private askAgain(target: PublishTarget): void {
-    for (let buffered = target.buffered.shift(); buffered !== null; buffered = target.buffered.shift()) {
-      const outcome = this.giveBuffered(target, buffered.message, buffered.token);
-      if (outcome === PublishOutcome.moved) {
-        target.attempts++;
-        target.buffer(buffered.token, buffered.message);
-        if (target.outstanding === 0) this.retryLater(target);
-        return;
-      }
-      if (outcome === PublishOutcome.pending) continue;
-      target.attempts = 0;
-      this.answered(buffered.token, outcome);
-    }
-    target.isMoved = false;
-    target.isAway = false;
-    this.movedTargets.delete(target);
-  }
-
-  private giveBuffered(target: PublishTarget, message: Message, token: number): PublishOutcome {
-    if (target.destination.isGone) return this.afterRefusal(target, PublishOutcome.gone, message);
-    if (this.isBestEffort(target)) return this.giveBestEffort(target, message);
-    target.outstanding++;
-    const outcome = target.destination.queue.publish(message, this, token);
-    if (outcome !== PublishOutcome.pending) target.outstanding--;
-    return isRefusal(outcome) ? this.afterRefusal(target, outcome, message) : outcome;
-  }
-
-  mayWait(message: Message): boolean {
-    if (this.isClosed) return false;
-    return this.sink.isMover === true || (this.sink.waitsForLeaders === true && message.isPersistent);
-  }
-
-  /** Returns `moved` to retry a publish that a queue has not taken, or its final outcome. */
-  private afterRefusal(target: PublishTarget, outcome: PublishOutcome, message: Message): PublishOutcome {
-    if (outcome === PublishOutcome.gone) return this.rejectsIfDeleted ? PublishOutcome.rejected : outcome;
-    if (outcome === PublishOutcome.unavailable) return this.whileAway(target, message);
-    const { sink } = this;
-    const willRetry = sink.isMover === true || sink.willRetry?.(message) === true;
-    const { queue } = target.destination;
-    if (willRetry && deadLettersRefused(queue.settings) && !(queue instanceof UnusableQueue))
-      return PublishOutcome.accepted;
-    return sink.isMover === true && this.hasFanOut && !this.isClosed ? PublishOutcome.moved : outcome;
-  }
+  // Calls of the lines.
 
   /**
-   * Returns the outcome of a publish to a queue without a leader: `moved` to retry it, or `rejected`. For a queue that has
-   * ended with its owner, it stays `unavailable`. That rejects the message only if no other queue takes it, because a
-   * repetition could only give the others a second copy.
+   * The queues of MQTT subscriptions with QoS 0 promise "at most once" (MQTT 5, section 4.3.1). So no publisher waits for
+   * such a queue or learns of its refusal, except for dead letters. One writer for each queue takes their place.
    */
-  private whileAway(target: PublishTarget, message: Message): PublishOutcome {
-    if (this.mayWait(message)) {
-      target.isAway = true;
-      return PublishOutcome.moved;
+  bypassOf(destination: QueueDestination): QueueDestination['bestEffortInput'] {
+    if (!destination.isBestEffort || this.role === 'dead-letters' || this.role === 'best-effort') return null;
+    destination.bestEffortInput ??= bestEffortInputOf(this.context, destination);
+    return destination.bestEffortInput;
+  }
+
+  hasAtMost(count: number, bytes: number): boolean {
+    for (const { pendingCount, share } of this.blockedLines.values()) {
+      count += pendingCount;
+      bytes += share.bytes;
     }
-    const isExclusive = (target.destination.queue.definition.owner?.connectionId ?? null) !== null;
-    if (isExclusive && this.role === 'client' && !this.isSentAway) return PublishOutcome.unavailable;
-    const count = this.tracker.count - (this.blocked?.heldCount ?? 0);
-    const bytes = this.tracker.bytes - (this.blocked?.heldBytes ?? 0);
-    const isRoomLeft = count <= AWAY_COUNT_MAX && bytes <= AWAY_BYTES_MAX && this.sink.hasRoomToWait !== false;
-    return this.role === 'retrying' && isRoomLeft ? PublishOutcome.moved : PublishOutcome.rejected;
+    return this.tracker.count <= count && this.tracker.bytes <= bytes;
   }
 
-  // Cold: a message has very many queues.
-
-  private spread(target: PublishTarget, message: Message, token: number): PublishOutcome {
-    target.buffer(token, message);
-    this.waiting ??= new WaitingTargets(this);
-    this.context.wideFanout!.add(this.waiting, target, message);
-    return PublishOutcome.pending;
+  onAnswer(token: number, outcome: PublishOutcome): void {
+    if (outcome === PublishOutcome.unavailable) this.tracker.omit(token, 1);
+    const isLast = this.tracker.answer(token, outcome === PublishOutcome.rejected);
+    const isAccepted = isLast && this.tracker.close(token);
+    if (this.isOverLimit) this.updateFlow();
+    if (isLast && !this.isClosed) this.sink.onPublishDone(token, isAccepted);
   }
 
-  giveWaiting(target: PublishTarget): void {
-    if (target.isMoved || target.alarm !== null) return; // `flush` continues with it
-    target.isMoved = true; // so that new messages wait behind the buffered ones
-    this.askAgain(target);
-    if (target.isMoved) this.movedTargets.add(target);
+  count(line: PublishLine, condition: keyof QueueWriter['counts'], change: 1 | -1): void {
+    const count = this.counts[condition] + change;
+    this.counts[condition] = count;
+    if (isChecking) invariant(count >= 0, 'a line ends only the conditions that it has reported');
+    if (condition === 'paused' && line.isPaused) this.pausedBy = line;
+    if (condition !== 'waiting') this.updateFlow();
+    else if (count === (change === 1 ? 1 : 0)) this.memory.usedBytes += change * WRITER_BYTES;
+    if (condition === 'stalled' && !this.isClosed) this.sink.onQueueStalled?.(count > 0);
   }
 
-  onSliceGiven(): void {
-    this.checkLimit();
+  /** All lines share one deadline. The earliest one wins, and all are retried then. */
+  retryAfter(line: PublishLine, pauseMs: number): void {
+    const { clock, turn, deadlines } = this.context;
+    const atMs = clock.monotonicMs() + pauseMs;
+    this.retries.add(line);
+    if (pauseMs === 0) turn.markDirty(this);
+    else if (this.deadlineIndex === -1 || atMs < this.deadlineAtMs) deadlines.set(this, atMs);
+  }
+
+  awaitTurn(line: PublishLine, bodyBytes: number): void {
+    this.turns ??= new Turns(() => this.updateFlow());
+    this.context.wideFanout.add(this.turns, line, bodyBytes);
   }
 
   /** Returns null if no message waits for its turn. Otherwise, the promise resolves when the queues have them. */
   whenGiven(): Promise<void> | null {
-    const { waiting } = this;
-    return waiting?.isListed === true ? new Promise((resolve) => waiting.onEmpty.push(resolve)) : null;
+    const { turns } = this;
+    return turns?.isListed === true ? new Promise((resolve) => turns.onEmpty.push(resolve)) : null;
+  }
+
+  advance(): void {
+    this.context.turn.markDirty(this);
+  }
+
+  flush(): void {
+    this.checkAlarms();
+    const lines = [...this.retries.values()];
+    this.retries.clear();
+    for (const line of lines) line.flush();
   }
 
   // Cold: another node has an alarm.
 
   onPeerAlarms(): void {
-    this.isCheckDue = true;
     this.context.turn.markDirty(this);
   }
 
   /** Blocks the publisher if it has sent a direct reply to a node that is low on memory. */
   onReplySent(nodeId: string | null): void {
-    if ((this.peerAlarms?.reasonForReplies(nodeId) ?? null) !== null) this.openBlocked().addReplyNode(nodeId);
+    if ((this.peerAlarms?.reasonForReplies(nodeId) ?? null) === null) return;
+    this.replyNodeId = nodeId;
+    this.reportBlock();
   }
 
-  /** Blocks the target if its queue is blocked. */
-  private checkAlarm(target: PublishTarget): void {
-    if (target.alarm !== null || this.isBestEffort(target)) return;
-    const alarm = this.context.peerAlarms.reasonFor(target.destination, this.role === 'client');
-    if (alarm !== null) this.openBlocked().add(target, alarm);
-  }
-
-  private openBlocked(): BlockedTargets {
-    this.blocked ??= new BlockedTargets(this.context.peerAlarms, this.context.clock, this, this.role === 'client');
-    return this.blocked;
+  /** Blocks or frees a line. */
+  private checkAlarm(line: PublishLine): void {
+    if (line.alarm === null && this.bypassOf(line.destination) !== null) return;
+    const isDropped = this.isClosed && line.isSurplus && line.share.bytes === 0;
+    const alarm = isDropped ? null : this.context.peerAlarms.reasonFor(line.destination, this.role === 'client');
+    if (alarm === line.alarm) return;
+    if (alarm === null) this.blockedLines.delete(line);
+    else this.blockedLines.add(line);
+    line.setAlarm(alarm);
+    this.reportBlock();
   }
 
   private checkAlarms(): void {
-    this.isCheckDue = false;
-    this.blocked?.review();
+    for (const line of this.blockedLines.values()) this.checkAlarm(line);
     // A paused publisher writes nothing, and would not learn why its queue does not answer.
-    if (!this.isFlowOpen && !this.isClosed) {
-      for (const target of this.targets.values()) if (target.outstanding > 0) this.checkAlarm(target);
+    if (this.peerAlarms?.isAny === true && !this.isFlowOpen && !this.isClosed) {
+      for (const line of this.lines.values()) if (line.pendingCount > 0) this.checkAlarm(line);
     }
-    this.blocked?.report();
+    this.reportBlock();
   }
 
-  rejectWaiting({ buffered }: PublishTarget): void {
-    while (buffered.length > 0) this.answered(buffered.shift()!.token, PublishOutcome.rejected);
-  }
-
-  onBlockChanged(block: PeerBlock | null): void {
+  /** Tells the sink if the reason for which the publisher is blocked has changed. */
+  private reportBlock(): void {
+    const { block, sink } = this;
+    const [first] = this.blockedLines.values();
+    const forReplies = this.peerAlarms?.reasonForReplies(this.replyNodeId) ?? null;
+    if (forReplies === null) this.replyNodeId = null;
+    const what = first?.alarm ?? forReplies;
+    if (what !== (block?.what ?? null)) {
+      this.block = what === null ? null : { what, sinceMs: block?.sinceMs ?? this.context.clock.wallMs() };
+      if (block === null || what === null)
+        this.memory.usedBytes += what === null ? -CONNECTION_BYTES : CONNECTION_BYTES;
+      if (what === null || !this.isClosed) sink.onBlocked?.(this.block);
+    }
+    if (this.isClosed && this.block === null) this.sink = closedSink(sink);
     this.updateWatch();
-    if (block === null || !this.isClosed) this.sink.onBlocked?.(block);
   }
 
   private updateWatch(): void {
-    if (this.blocked?.isBlocked === true || !(this.isFlowOpen || this.isClosed)) this.peerAlarms?.watch(this);
+    if (this.block !== null || !(this.isFlowOpen || this.isClosed)) this.peerAlarms?.watch(this);
     else this.peerAlarms?.unwatch(this);
   }
 
-  // Cold: back-pressure.
-
-  private setTargetFlow(target: PublishTarget, isOpen: boolean): void {
-    if (target.isFlowOpen === isOpen) return;
-    target.isFlowOpen = isOpen;
-    if (!isOpen) this.pausedBy = target;
-    this.closedTargets += isOpen ? -1 : 1;
-    this.tellFlow();
-  }
+  // Cold: the connection is about to be closed.
 
   private pauseForClose(publishers: Set<PausedPublisher>): void {
-    if (this.role !== 'client' || this.ignoresResults || publishers.has(this)) return;
+    if (this.role !== 'client' || this.sink.ignoresResults === true || publishers.has(this)) return;
     publishers.add(this);
-    this.closedTargets++;
-    this.tellFlow();
+    this.counts.paused++;
+    this.updateFlow();
+  }
+
+  get hasPending(): boolean {
+    return this.tracker.count > 0;
+  }
+
+  resume(): void {
+    this.counts.paused--;
+    this.updateFlow();
   }
 
   /**
@@ -532,7 +354,7 @@ export class QueueWriter
    */
   waitingFor(isServedElsewhere: (queue: Queue) => boolean): number | null {
     let isWaiting = false;
-    for (const { destination, pendingCount } of this.targets.values()) {
+    for (const { destination, pendingCount } of this.lines.values()) {
       if (destination.isGone || !isServedElsewhere(destination.queue)) continue;
       if (destination.queue.waitsForNodes === undefined) return 0;
       isWaiting ||= pendingCount > 0;
@@ -542,42 +364,36 @@ export class QueueWriter
 
   /** Only a client that gets the result of every message knows what to repeat. A transaction must stay whole. */
   onSentAway(): void {
-    this.isSentAway = this.sink.ignoresResults === false && !this.isTransactional;
+    this.isSentAway = this.sink.ignoresResults === false && this.sink.isTransactional !== true;
+    for (const line of this.lines.values()) line.onSenderEnded();
   }
 
-  get hasPending(): boolean {
-    return this.tracker.count > 0;
-  }
-
-  resume(): void {
-    this.closedTargets--;
-    this.tellFlow();
-  }
-
-  private checkLimit(): void {
+  private updateFlow(): void {
     const { count, bytes, fanOutBytes } = this.tracker;
     const share = this.isOverLimit ? 0.5 : 1;
-    const isOver =
+    this.isOverLimit =
       count > PENDING_COUNT_MAX * share ||
       bytes > PENDING_BYTES_MAX * share ||
-      (this.waiting !== null && this.waiting.bytes > WAITING_BYTES_MAX * share) ||
-      (fanOutBytes > FAN_OUT_BYTES_MAX * share && this.role !== 'retrying' && this.stalledTargets === 0);
-    if (isOver === this.isOverLimit) return;
-    this.isOverLimit = isOver;
-    this.tellFlow();
-  }
-
-  private tellFlow(): void {
-    const isOpen = this.closedTargets === 0 && !this.isOverLimit;
-    if (isOpen === this.isFlowOpen) return;
-    this.isFlowOpen = isOpen;
+      (this.turns !== null && this.turns.bytes > WAITING_BYTES_MAX * share) ||
+      (fanOutBytes > FAN_OUT_BYTES_MAX * share && this.role !== 'dead-letters' && this.counts.stalled === 0);
+    if (this.isFlowOpen === (this.counts.paused === 0 && !this.isOverLimit)) return;
+    this.isFlowOpen = !this.isFlowOpen;
     this.updateWatch();
-    if (!this.isClosed) this.sink.onPublisherFlow(isOpen);
+    if (!this.isClosed) this.sink.onPublisherFlow(this.isFlowOpen);
   }
 }
 
-function isRefusal(outcome: PublishOutcome): boolean {
-  return (
-    outcome === PublishOutcome.rejected || outcome === PublishOutcome.unavailable || outcome === PublishOutcome.gone
-  );
+function bestEffortInputOf(
+  context: QueueWriterContext,
+  destination: QueueDestination,
+): { write(message: Message): void } {
+  const writer = new QueueWriter(context, { onPublishDone() {}, onPublisherFlow() {}, onBlocked() {} }, 'best-effort');
+  const lines = [writer.lineTo(destination)];
+  let lastToken = 0;
+  return { write: (message) => void writer.write(lines, message, ++lastToken) };
+}
+
+/** Replaces the sink after a close, so that waiting messages do not keep a connection in memory. */
+function closedSink({ ignoresResults = false, isTransactional = false }: PublisherSink): PublisherSink {
+  return { ignoresResults, isTransactional, onPublishDone() {}, onPublisherFlow() {} };
 }

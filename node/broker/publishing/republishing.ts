@@ -26,80 +26,43 @@ export interface MessageSource extends ReadableLog {
   readonly replica: Pick<Replica, 'log'>;
 }
 
-export class Republishing implements PublisherSink {
-  private readonly destination: QueueDestination;
-  private readonly source: MessageSource;
-  private readonly positions: PositionSet;
-  private readonly writer: QueueWriter;
-  private readonly addresses = new AddressCache();
-  private readonly done: (count: number) => void;
-  private readonly fail: (error: Refusal) => void;
-  private count = 0;
-  private lastToken = 0;
-  private pending = 0;
-  private isRefused = false;
-  /** Where the next batch begins. */
-  private next: number;
-  private isEnd = false;
-
-  /** @param done called with the number of messages that were published */
-  constructor(
-    context: QueueWriterContext,
-    destination: QueueDestination,
-    source: MessageSource,
-    done: (count: number) => void,
-    fail: (error: Refusal) => void,
-  ) {
-    this.destination = destination;
-    this.source = source;
-    this.positions = source.disputedMessages.copy();
-    this.next = this.positions.isEmpty ? 0 : this.positions.first(0);
-    this.writer = new QueueWriter(context, this, 'retrying');
-    this.done = done;
-    this.fail = fail;
-  }
-
-  start(): void {
-    if (this.positions.isEmpty) this.done(0);
-    else this.read();
-  }
-
-  private read(): void {
-    const last = this.positions.last(this.positions.rangeCount - 1);
-    const onItems = (items: readonly QueuedMessage[], isEnd: boolean): void => this.publish(items, isEnd);
-    new LaneReading(this.source, this.addresses, BATCH_MESSAGES, BATCH_BYTES, onItems).start(null, this.next, last);
-  }
-
-  private publish(items: readonly QueuedMessage[], isEnd: boolean): void {
-    this.isEnd = isEnd || items.length === 0;
-    this.pending = 1; // keeps the count above 0 until the loop ends
-    const targets = [this.writer.target(this.destination)];
+/** Returns the number of messages that were published. @throws Refusal unavailable */
+export async function republish(
+  context: QueueWriterContext,
+  destination: QueueDestination,
+  source: MessageSource,
+): Promise<number> {
+  const positions = source.disputedMessages.copy();
+  if (positions.isEmpty) return 0;
+  const answers = new Map<number, (isAccepted: boolean) => void>();
+  // Back-pressure is ignored, because only one small batch is pending at a time.
+  const sink: PublisherSink = {
+    onPublishDone: (token, isAccepted) => answers.get(token)!(isAccepted),
+    onPublisherFlow() {},
+  };
+  const writer = new QueueWriter(context, sink, 'dead-letters');
+  const addresses = new AddressCache();
+  const last = positions.last(positions.rangeCount - 1);
+  let count = 0;
+  for (let next = positions.first(0); ; ) {
+    const { items, isEnd } = await new Promise<{ items: QueuedMessage[]; isEnd: boolean }>((resolve) => {
+      const onItems = (items: QueuedMessage[], isEnd: boolean): void => resolve({ items, isEnd });
+      new LaneReading(source, addresses, BATCH_MESSAGES, BATCH_BYTES, onItems).start(null, next, last);
+    });
+    const results: (boolean | Promise<boolean>)[] = [];
     for (const { position, message } of items) {
-      this.next = position + 1;
-      if (message === null || !this.positions.has(position)) continue;
+      next = position + 1;
+      if (message === null || !positions.has(position)) continue;
       message.isRepeated = true;
       message.publisherId = 0;
       message.sequence = 0;
-      this.count++;
-      const result = this.writer.write(targets, message, ++this.lastToken);
-      if (result === PublishResult.pending) this.pending++;
-      else if (result === PublishResult.rejected) this.isRefused = true;
+      const result = writer.write([writer.lineTo(destination)], message, ++count);
+      if (result === PublishResult.pending) results.push(new Promise((resolve) => answers.set(count, resolve)));
+      else results.push(result !== PublishResult.rejected);
     }
-    this.answered(true);
+    if ((await Promise.all(results)).includes(false))
+      throw new Refusal('unavailable', 'the queue refuses messages: it is full');
+    if (isEnd || items.length === 0) return count;
+    answers.clear();
   }
-
-  onPublishDone(_token: number, isAccepted: boolean): void {
-    this.answered(isAccepted);
-  }
-
-  private answered(isAccepted: boolean): void {
-    if (!isAccepted) this.isRefused = true;
-    if (--this.pending > 0) return;
-    if (this.isRefused) this.fail(new Refusal('unavailable', 'the queue refuses messages: it is full'));
-    else if (this.isEnd) this.done(this.count);
-    else this.read();
-  }
-
-  /** Ignored: only one small batch is pending at a time. */
-  onPublisherFlow(_isOpen: boolean): void {}
 }

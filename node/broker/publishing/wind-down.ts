@@ -76,7 +76,7 @@ export class WindDown {
   }
 
   private usedQueues(): readonly QueueClient[] {
-    return this.queues().filter(({ hasPublishes, holders }) => hasPublishes || !holders.isIdle);
+    return this.queues().filter(({ gate, holders }) => gate.hasPublishes || !holders.isIdle);
   }
 
   /** Resolves with false if a leader has not answered in time. A queue without a link answers at once. */

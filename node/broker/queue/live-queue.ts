@@ -40,8 +40,8 @@ export interface LiveQueue extends Queue {
 export interface LedQueue extends LiveQueue {
   /** False during a hand-over, and while this node may have been replaced (rule 57). Absent for a stream. */
   readonly mayDeliver?: boolean;
-  /** `isEnding` is true while the leader itself deletes the queue. */
-  readonly lifetime?: { readonly isEnding: boolean };
+  /** Returns true while the leader itself deletes the queue. Absent for a stream. */
+  isDeleting?(): boolean;
   /** Calls `barrier` when all required replicas have stored a new operation, so they still follow this leader. */
   probe?(barrier: LogBarrier): void;
 }

@@ -208,6 +208,10 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     return this.boundPlanner?.mayDeliver ?? true;
   }
 
+  isDeleting(): boolean {
+    return this.lifetime.isEnding;
+  }
+
   probe(barrier: LogBarrier): void {
     this.boundPlanner?.probe(barrier);
   }

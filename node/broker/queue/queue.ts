@@ -11,7 +11,7 @@
  *   - Results arrive at the sink that was passed, with the caller's token. Only `publish` can return its result.
  *   - A reply can arrive before the call returns, so record the token first.
  *   - Every call can be answered with `moved`. Look up the queue again, and repeat the calls in their order.
- *     `QueueWriter` does that for publishes, and `LeaderAsker` for questions.
+ *     `PublishLine` does that for publishes, and `LeaderAsker` for questions.
  *   - Deliveries and settles identify a message by (epoch, position).
  *
  * "Rule N" refers to docs/internals/replication.md, and "behaviour N" to test/conformance/behaviours.md.
@@ -45,12 +45,10 @@ export type PublishOutcome = (typeof PublishOutcome)[keyof typeof PublishOutcome
 export interface PublishSink {
   /** True if the publishes of one turn must be stored together. */
   readonly isTransactional?: boolean;
-  /** True if the client would not learn of a refusal. */
-  readonly ignoresResults?: boolean;
-  /** True if the client was disconnected so that it repeats its publishes on another node. Unsent ones are dropped. */
+  /** True if the client was disconnected so that it repeats its publishes on another node. This node repeats none. */
   readonly isSentAway?: boolean;
   /** Returns true if the message must wait for a queue whose nodes have ended, instead of getting `unavailable`. */
-  mayWait?(message: Message): boolean;
+  mayWait?(message: Message, token: number): boolean;
   /** Receives the result of a publish that was `pending`. */
   onPublished(queue: Queue, token: number, outcome: PublishOutcome): void;
   /**
@@ -58,7 +56,10 @@ export interface PublishSink {
    * that publishes to a full queue gets false once, and true when the queue has room or is deleted.
    */
   onFlow(queue: Queue, isOpen: boolean): void;
-  /** Called when the queue stops answering, and when it has caught up. Meanwhile, `onFlow` limits the sink's memory. */
+  /**
+   * Called while the queue does not answer, and when it has caught up. Meanwhile, `onFlow` limits the sink's memory. The
+   * stall also ends for a sink that has all its answers.
+   */
   onStalled?(queue: Queue, isStalled: boolean): void;
 }
 
@@ -329,6 +330,10 @@ export interface Queue {
   readonly hasLeaderEnded?: boolean;
   /** On a node without a majority: true if consumers get nothing here, but might on other nodes. */
   readonly waitsForNodes?: boolean;
+  /** True while the queue does not answer this node's publishes (rule 65). */
+  readonly isStalled?: boolean;
+  /** True if the queue takes every publish, and passes it on to a queue that is stalled. */
+  readonly relaysToStalled?: boolean;
   /** For `storeTogether`. Null or absent unless every publish so far is in this log, and a settle reaches it at once. */
   readonly localLog?: TiedLog | null;
 
@@ -363,7 +368,8 @@ export interface Queue {
    */
   release(holder: HolderId, cause?: ReleaseCause): void;
 
-  counts(sink: QueueReplySink, token: number): void;
+  /** @param isUse the counts answer a declaration, which must renew x-expires even if its `touch` was lost */
+  counts(sink: QueueReplySink, token: number, isUse?: boolean): void;
   purge(sink: QueueReplySink, token: number): void;
   /** Deletes the queue if the conditions are met. Answers when the metadata has applied the deletion. */
   remove(conditions: RemoveConditions, sink: QueueReplySink, token: number): void;

@@ -70,6 +70,10 @@ export class Inlet extends UnusableQueue {
     return this.translate(found.queue.publish(envelope, this.relayTo(sink), token));
   }
 
+  get relaysToStalled(): boolean {
+    return this.found?.queue.isStalled === true;
+  }
+
   hurry(): void {
     this.found?.queue.hurry?.();
   }
@@ -85,7 +89,7 @@ export class Inlet extends UnusableQueue {
         onPublished: (_queue, token, outcome) => sink.onPublished(this, token, this.translate(outcome)),
         onFlow: (_queue, isOpen) => sink.onFlow(this, isOpen),
         onStalled: (_queue, isStalled) => sink.onStalled?.(this, isStalled),
-        mayWait: (message) => sink.mayWait?.(message) === true,
+        mayWait: (message, token) => sink.mayWait?.(message, token) === true,
       };
       this.relays.set(sink, relay);
     }

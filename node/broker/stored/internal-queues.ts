@@ -91,7 +91,7 @@ export class InternalQueues {
   createWriter(queue: Queue, sink: PublisherSink): InternalWriter {
     const destination = this.context.topology.queuesById.get(queue.id);
     const writer = new QueueWriter(this.context, sink);
-    const targets = destination === undefined ? [] : [writer.target(destination)];
+    const targets = destination === undefined ? [] : [writer.lineTo(destination)];
     return {
       get isGone() {
         return destination?.isGone ?? true;

@@ -277,6 +277,7 @@ export class Appender implements PublishSink, Flushable {
     if (batch === undefined) return;
     this.sent.delete(token);
     this.bytes -= batch.bytes;
+    this.isStalled &&= this.sent.size > 0;
     if (token === this.offsetsToken) this.offsetsToken = 0;
     const { sinks, tokens, lent } = batch;
     const isBusy = this.sent.size > 0 && outcome === PublishOutcome.accepted;

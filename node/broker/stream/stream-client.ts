@@ -73,6 +73,10 @@ export class StreamClient implements Stream, AppenderOwner, CallsOwner {
     return this.upstream.waitsForNodes === true;
   }
 
+  get relaysToStalled(): boolean {
+    return this.upstream.isStalled === true;
+  }
+
   get settings(): QueueSettings {
     return this.upstream.settings;
   }

@@ -63,7 +63,7 @@ export class TaskWriter implements PublisherSink {
         resolve(outcome);
       };
       this.line.add(isOpen, () => {
-        const targets = route()?.map((destination) => this.writer.target(destination));
+        const targets = route()?.map((destination) => this.writer.lineTo(destination));
         if (targets === undefined) return finish('rejected');
         if (targets.length === 0) return finish('unroutable');
         const token = ++this.lastToken;

@@ -315,7 +315,8 @@ export class FakeBroker implements BrokerForFrontEnds {
   readonly clock: { monotonicMs(): number; wallMs(): number };
   readonly turn: TurnQueue;
   readonly alarms = new FakeAlarms();
-  readonly peerAlarms = new PeerAlarms(() => {});
+  readonly peerAlarms = new PeerAlarms();
+  readonly waitingMemory = { isFull: false };
   readonly events = new ClientEvents();
   readonly open = new Set<ClientConnection>();
   readonly connections;

@@ -1,7 +1,7 @@
 /** The alarm of one node blocks the publishers of its queues on other nodes, and no others. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { HELD_BYTES_MAX, PeerAlarms } from '../../../node/broker/alarms/peer-alarms.ts';
+import { PeerAlarms } from '../../../node/broker/alarms/peer-alarms.ts';
 import { Refusal } from '../../../node/broker/base/refusal.ts';
 import type { QueueDestination } from '../../../node/broker/exchange/binding.ts';
 import { PENDING_COUNT_MAX } from '../../../node/broker/publishing/queue-writer.ts';
@@ -29,7 +29,7 @@ describe('a queue is blocked', () => {
     ['replica out of sync', 'disc', DISK, null],
   ] as const) {
     test(`${expected === null ? 'not ' : ''}by its ${role} on a ${kind} node with ${JSON.stringify(alarms)}`, () => {
-      const peers = new PeerAlarms(() => {});
+      const peers = new PeerAlarms();
       peers.set({ nodeId: 'a', name: 'rabbit@a', kind }, alarms);
       const inSync = role === 'replica out of sync' ? ['b'] : ['b', 'a'];
       const definition = { leader: role === 'leader' ? 'a' : 'b', replication: { inSync } };
@@ -119,7 +119,7 @@ describe('during the alarm of another node', () => {
     assert.deepEqual(sick.bodies, ['1', '2', '3', '5']);
     assert.deepEqual(blocked.sink.blocks, [REASON, null]);
     assert.equal(blocked.sink.done.filter(([, isAccepted]) => isAccepted).length, 4);
-    assert.equal(two.b.broker.peerAlarms.heldBytes, 0);
+    assert.equal(two.b.broker.waitingMemory.usedBytes, 0);
   });
 
   test('a publisher continues when the queue is deleted', async () => {
@@ -163,12 +163,12 @@ describe('during the alarm of another node', () => {
       const { publisher, publish } = open();
       publish(body);
       publisher.close();
-      two.b.broker.peerAlarms.heldBytes += HELD_BYTES_MAX;
+      two.b.broker.waitingMemory.usedBytes += two.b.broker.waitingMemory.bytesMax;
     }
-    assert.match(two.b.notes.join(), /rabbit@a: unconfirmed messages of closed publishers are discarded/);
+    assert.match(two.b.notes.join(), /rabbit@a\): unconfirmed messages are discarded/);
     setAlarms(NONE);
     assert.deepEqual(sick.bodies, ['kept']);
-    assert.equal(two.b.broker.peerAlarms.heldBytes, 2 * HELD_BYTES_MAX);
+    assert.equal(two.b.broker.waitingMemory.usedBytes, 2 * two.b.broker.waitingMemory.bytesMax);
   });
 
   test('dead letters for its queue stay in their source, and those of other sources go on', async () => {

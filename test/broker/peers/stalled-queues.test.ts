@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Refusal } from '../../../node/broker/base/refusal.ts';
-import type { Publisher } from '../../../node/broker/front-end/session.ts';
-import { CHECK_INTERVAL_MS } from '../../../node/broker/proxy/stalled-queues.ts';
+import { type Publisher, PublishResult, type Route, type Waiter } from '../../../node/broker/front-end/session.ts';
+import { CHECK_INTERVAL_MS } from '../../../node/broker/proxy/publish-gate.ts';
 import { tableOf } from '../../support/queues/test-bench.ts';
 import { Client } from '../support/client.ts';
 import { message } from '../support/messages.ts';
@@ -39,6 +39,14 @@ class Sender extends RecordingSink {
       this.publisher.publish(route, message(exchange, key, { deliveryMode: 1, body }), this.count);
     }
     return this.count - before;
+  }
+
+  /** Publishes messages that the node has read before it could pause the client. */
+  burst(count: number, key: string): void {
+    for (let i = 0; i < count; i++) {
+      this.flow.length = 0;
+      this.send(1, key);
+    }
   }
 }
 
@@ -100,7 +108,7 @@ test('a fast publisher is paused at half of the limit, names the queue, and leav
   const { two, stall } = await scene(8 * MIB);
   const fast = stall(Infinity);
   const bytes = fast.count * BODY_BYTES;
-  assert.ok(bytes > 4 * MIB && bytes < 5 * MIB, `${bytes} bytes`);
+  assert.ok(bytes > 3 * MIB && bytes < 4 * MIB, `${bytes} bytes`);
   assert.equal(
     fast.publisher.pauseReason,
     "back-pressure from queue 'far' in vhost '/' on node 'rabbit@node-a', which cannot be reached",
@@ -204,6 +212,83 @@ test('publishers that wait for an ended node share the limit, and one that close
   staying.send(1, 'far');
   bringBack();
   assert.deepEqual([status('far').ready, staying.done.flat()], [2, [1, true, 2, true]]);
+});
+
+for (const [what, key] of [
+  ['queue', 'far'],
+  ['stream', 'far-stream'],
+] as const) {
+  test(`clients that give up on a silent ${what} and connect again stay within the limit`, async () => {
+    const { two, declare, bringBack, status, wait } = await scene(4 * MIB);
+    two.connect();
+    await declare('far-stream', { 'x-queue-type': 'stream' });
+    two.settle();
+    two.cut();
+    for (let round = 0; round < 10; round++) {
+      const senders = Array.from({ length: 20 }, () => new Sender(two));
+      for (const sender of senders) sender.burst(20, key);
+      wait();
+      for (const { publisher } of senders) publisher.close();
+      assert.ok(two.b.broker.waitingMemory.usedBytes < 5 * MIB);
+    }
+    assert.equal(two.b.notes.filter((note) => note.includes('unconfirmed messages are discarded')).length, 1);
+    if (what === 'stream') return; // these brokers have no storage for streams
+    bringBack();
+    const { ready } = status(key);
+    assert.ok(ready * BODY_BYTES > 3 * MIB && ready * BODY_BYTES < 6 * MIB, `${ready} messages`);
+    assert.equal(two.b.broker.waitingMemory.usedBytes, 0);
+  });
+}
+
+test('messages without confirms that were on their way when the node ended wait too, and keep their order', async () => {
+  const { two, end, bringBack } = await scene();
+  const sender = Object.assign(new Sender(two), { ignoresResults: true });
+  two.connect();
+  two.settle();
+  sender.send(5, 'far'); // sent, but lost with the link
+  two.cut();
+  sender.send(5, 'far');
+  end();
+  sender.send(5, 'far');
+  assert.equal(sender.done.length, 10, 'none of them counts as pending');
+  sender.publisher.close();
+  end();
+  bringBack();
+  const reader = new Client(two.a);
+  reader.subscribe({ isAutoAck: true }, reader.queue('far'));
+  two.settle();
+  assert.deepEqual(
+    reader.bodies.map(Number),
+    Array.from({ length: 15 }, (_, i) => i + 1),
+  );
+  assert.equal(two.b.broker.waitingMemory.usedBytes, 0);
+});
+
+test('clients that have left unnoticed stay within a quarter above the limit, and further ones get a nack', async () => {
+  const { two, wait, stall } = await scene(4 * MIB);
+  const early = stall(10);
+  const senders = Array.from({ length: 200 }, () => new Sender(two));
+  for (const sender of senders) sender.burst(20, 'far');
+  wait();
+  assert.ok(two.b.broker.waitingMemory.usedBytes < 5.1 * MIB);
+  assert.deepEqual(early.done, []);
+  const late = new Sender(two);
+  assert.equal(
+    late.publisher.publish(late.publisher.route('', 'far') as Route, message('', 'far'), 1),
+    PublishResult.rejected,
+  );
+  assert.equal(two.b.notes.filter((note) => note.includes('unconfirmed messages are discarded')).length, 1);
+});
+
+test('explain names the state in which a line waits', async () => {
+  const { two, wait, end, bringBack } = await scene();
+  const sender = Object.assign(new Sender(two), { isMover: true });
+  const { writer } = sender.publisher as unknown as { writer: Waiter };
+  const states = [() => sender.send(1, 'far'), wait, end, bringBack].map((step) => {
+    step();
+    return /^queue 'far' .*\((.*)\)$/.exec(writer.stuckQueue ?? '')?.[1];
+  });
+  assert.deepEqual(states, ['awaiting leader', 'stalled', 'down', undefined]);
 });
 
 test('the end of an exclusive queue rejects only the messages that no other queue has taken', async () => {

@@ -36,10 +36,10 @@ function setUp(isReplicated = true) {
   const definition = queue({ id: 1, leader: 'a', epoch: 1, replication: isReplicated ? REPLICATED_ON_A : null });
   const remote = new QueueClient(definition, null, () => leader as unknown as RemoteLeader, new FakeOwner(), UNWATCHED);
   remote.start();
-  const context = { turn: { markDirty: nothing }, deadlines: { set: nothing }, store: { hurry: nothing } };
+  const context = { ...UNWATCHED, store: { hurry: nothing } };
   const sink = { onPublishDone: nothing, onPublisherFlow: nothing };
   const writer = new QueueWriter(context as unknown as QueueWriterContext, sink);
-  const targets = [writer.target({ queue: remote } as unknown as QueueDestination)];
+  const targets = [writer.lineTo({ queue: remote } as unknown as QueueDestination)];
   let token = 0;
   return {
     publish: (): string[] => {

@@ -7,6 +7,14 @@ import { message } from '../support/messages.ts';
 
 const content = message('x', 'k');
 
+function has(tracker: ConfirmTracker, token: number): boolean {
+  try {
+    return tracker.message(token) === content;
+  } catch {
+    return false; // expected: the token is not pending
+  }
+}
+
 test('the tracker counts answers per token as a map would, whatever their order', () => {
   const step = fc.tuple(fc.integer({ min: 1, max: 3 }), fc.integer({ min: 1, max: 5 }), fc.nat({ max: 40 }));
   const property = fc.property(fc.array(step, { maxLength: 150 }), (steps) => {
@@ -31,7 +39,7 @@ test('the tracker counts answers per token as a map would, whatever their order'
       }
       assert.equal(tracker.count, model.size);
       assert.equal(tracker.bytes, model.size * content.memoryBytes);
-      for (let t = token - 10; t <= token; t++) assert.equal(tracker.has(t), model.has(t), `token ${t}`);
+      for (let t = token - 10; t <= token; t++) assert.equal(has(tracker, t), model.has(t), `token ${t}`);
     }
   });
   fc.assert(property, { numRuns: 200 });
@@ -45,7 +53,7 @@ test('an unanswered token does not prevent the tracking of later ones', () => {
     assert.ok(tracker.answer(token, false));
     tracker.close(token);
   }
-  assert.deepEqual([tracker.count, tracker.has(1), tracker.has(99_999)], [1, true, false]);
+  assert.deepEqual([tracker.count, has(tracker, 1), has(tracker, 99_999)], [1, true, false]);
 });
 
 test('an answer for a token that is not pending is a bug', () => {
@@ -53,8 +61,7 @@ test('an answer for a token that is not pending is a bug', () => {
   tracker.open(5, content, 1);
   assert.throws(() => tracker.answer(4, false), /answers each pending publish once/);
   tracker.answer(5, true);
-  assert.ok(tracker.wasRejected(5));
-  tracker.close(5);
+  assert.equal(tracker.close(5), false);
   assert.throws(() => tracker.answer(5, false), /answers each pending publish once/);
   assert.throws(() => tracker.open(5, content, 1), /tokens of a publisher rise/);
 });

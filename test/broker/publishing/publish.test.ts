@@ -325,10 +325,11 @@ test('a publisher is paused while any of its queues is full, and notified once p
   const { sink } = a!.taken[0]!;
   sink.onFlow(a!, false);
   sink.onFlow(a!, false);
-  sink.onFlow(b!, false);
+  const other = b!.taken[0]!.sink;
+  other.onFlow(b!, false);
   sink.onFlow(a!, true);
   assert.deepEqual(scene.sink.flow, [false]);
-  sink.onFlow(b!, true);
+  other.onFlow(b!, true);
   assert.deepEqual(scene.sink.flow, [false, true]);
 });
 

@@ -118,32 +118,13 @@ test('also after a long silence, the queues of that node get their large copies 
   assert.deepEqual([total(queues), sink.done], [COUNT, [[1, true]]]);
 });
 
-test('two short silences of a node do not count as one long silence', async () => {
+test('a request does not wait for the large copies of a silent node', async () => {
   const { two, publisher, send, run } = await scene();
   two.cut();
   send('large'.padEnd(200_000));
-  run();
-  two.connect();
-  two.settle();
-  two.pass(6000); // one step, in which only some queues get their copies
-  two.cut();
-  run();
   assert.notEqual(publisher.whenGiven!(), null);
-});
-
-test('a request waits only five seconds for the large copies of a silent node, and not again', async () => {
-  const { two, publisher, send, run } = await scene();
-  two.cut();
-  const isWaitingAfter = (ms: number): boolean => {
-    run();
-    two.pass(ms);
-    run();
-    return publisher.whenGiven!() !== null;
-  };
-  send('large'.padEnd(200_000));
-  assert.deepEqual([isWaitingAfter(4000), isWaitingAfter(1000)], [true, false]);
-  send('large'.padEnd(200_000));
-  assert.equal(isWaitingAfter(0), false);
+  run();
+  assert.equal(publisher.whenGiven!(), null);
 });
 
 test('the messages of a publisher that has closed still arrive', async () => {

@@ -1,9 +1,15 @@
 /** Parts for tests that replace the writers of a link. */
 import type { Carrier, QueuePath } from '../../../node/broker/calls/carrier.ts';
-import type { StalledQueues } from '../../../node/broker/proxy/stalled-queues.ts';
+import type { GateContext } from '../../../node/broker/proxy/publish-gate.ts';
+import { WaitingMemory } from '../../../node/broker/proxy/waiting-memory.ts';
 
 /** Never finds a queue stalled. */
-export const UNWATCHED = { watch() {} } as unknown as StalledQueues;
+export const UNWATCHED = {
+  clock: { monotonicMs: () => 0 },
+  turn: { markDirty() {} },
+  deadlines: { set() {} },
+  memory: new WaitingMemory(Number.POSITIVE_INFINITY, () => {}),
+} as unknown as GateContext;
 
 /** Returns a carrier whose only path is open. @param writers the methods that the test needs */
 export function onePath(writers: Partial<Record<'requests' | 'answers' | 'outcomes', object>>): Carrier {

@@ -4,6 +4,7 @@
 import type { PlantedFault } from './fault.ts';
 
 const QUEUE = 'node/broker/proxy/queue-client.js';
+const GATE = 'node/broker/proxy/publish-gate.js';
 const LEADER_SIDE = 'node/broker/serving/leader-side-peer.js';
 const LEADER_SIDE_PUBLISHER = 'node/broker/serving/leader-side-publisher.js';
 
@@ -24,7 +25,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'publishes without an answer are sent again to the next leader (rule 22)',
-    file: QUEUE,
+    file: GATE,
     from: 'this.publishes.repeat(requests);',
     to: '',
     by: { lives: 'brokers' },
@@ -46,8 +47,8 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a channel that is closing begins no consumer',
     file: QUEUE,
-    from: 'this.parked.drop(holder);',
-    to: '',
+    from: 'request.holder !== holder',
+    to: 'true',
     by: { test: 'broker/peers/next-leader.test.js' },
   },
   {
@@ -368,21 +369,21 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a leader without witnesses gets no publishes of its own node (rule 22)',
     file: QUEUE,
-    from: 'isKept ? null : path',
-    to: 'path',
+    from: 'this.isProbing ? null : this.pathFor(bodyBytes)',
+    to: 'this.pathFor(bodyBytes)',
     by: { test: 'sim/waiting-publishes.test.js' },
   },
   {
     name: 'a publish does not overtake those that were kept for a stalled queue (rule 65)',
-    file: 'node/broker/proxy/remote-publishes.js',
-    from: 'path === null || sequence > this.unsentSequence',
-    to: 'path === null',
+    file: 'node/broker/publishing/publish-line.js',
+    from: 'if (this.gate !== null && this.isTransactional)',
+    to: 'if (this.gate !== null && this.give(message, token) === PublishOutcome.pending) return PublishOutcome.pending; if (false)',
     by: { test: 'broker/peers/stalled-queues.test.js' },
   },
   {
     name: 'a question follows the publishes that were kept from the leader (rule 22)',
     file: QUEUE,
-    from: 'this.sendEarlierPublishes();',
+    from: 'this.sendWaitingPublishes();',
     to: '',
     by: { test: 'sim/waiting-publishes.test.js' },
   },
@@ -396,7 +397,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a leader that learns of its deletion from a snapshot confirms nothing (rule 59)',
     file: QUEUE,
-    from: 'this.led?.lifetime?.isEnding === false',
+    from: 'this.led?.isDeleting?.() === false',
     to: 'false',
     by: { test: 'sim/waiting-publishes.test.js' },
   },

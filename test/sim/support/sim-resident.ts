@@ -140,7 +140,7 @@ export class SimResident implements ConsumerOwner {
       this.ask(
         queue,
         `count ${plan.name}`,
-        (now, sink, token) => now.counts(sink, token),
+        (now, sink, token) => now.counts(sink, token, true),
         ({ type }) => {
           const count = random.oneIn(300) ? BURST_JOBS : 1 + random.below(10);
           for (let job = 0; job < count && type === 'counts'; job++)

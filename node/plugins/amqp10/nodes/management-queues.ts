@@ -92,7 +92,8 @@ function messageCount(count: number): Response {
 
 /** Returns null if the queue was deleted. */
 async function describe(client: ManagementClient, queue: Queue, fallback: QueueReply | null = null): Promise<Value> {
-  const reply = await ask(client, queue, (asked, sink) => asked.counts(sink, 0), fallback);
+  const isDeclared = fallback !== null;
+  const reply = await ask(client, queue, (asked, sink) => asked.counts(sink, 0, isDeclared), fallback);
   const { definition } = client.session.findAgain(queue) ?? queue;
   return reply.type === 'counts' ? queueMap(client, definition, reply.counts) : null;
 }

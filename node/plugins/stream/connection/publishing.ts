@@ -16,7 +16,7 @@ import type { PeerAlarmWatcher } from '../../../broker/alarms/peer-alarms.ts';
 import type { Refusal } from '../../../broker/base/refusal.ts';
 import type { PublishMeters } from '../../../broker/meters/broker-meters.ts';
 import { permissionRefusal } from '../../../broker/publishing/permissions.ts';
-import { queueWithNode } from '../../../broker/publishing/publish-target.ts';
+import { queueWithNode } from '../../../broker/publishing/publish-line.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../../../broker/queue/queue.ts';
 import { APPEND_ENTRIES_MAX, type Stream } from '../../../broker/stream/stream.ts';
 import { type Prober, PublishHold } from '../../../network/input/publish-hold.ts';

@@ -1,0 +1,102 @@
+/**
+ * Decides what happens to a message that its queue cannot take at present. The line asks for each message that it gets,
+ * and asks again when its state changes or its publisher closes.
+ *
+ * Source: docs/internals/publishing.md; replication rules 59 and 65.
+ */
+import type { Message } from '../../../proto/entry/message.ts';
+import { isTakenOver } from '../calls/taken-over.ts';
+import type { QueueDestination } from '../exchange/binding.ts';
+import type { PublisherSink } from '../front-end/session.ts';
+import { type Obstacle, WINDOW_BYTES_MAX } from '../proxy/publish-gate.ts';
+import type { Share, WaitingMemory } from '../proxy/waiting-memory.ts';
+import { DEAD_LETTERS_BYTES_MAX, DEAD_LETTERS_COUNT_MAX } from '../queue/dead-letters/pending-dead-letters.ts';
+
+/**
+ * - open: nothing waits
+ * - awaiting-turn: many queues get messages together, and take turns (wide-fanout.ts)
+ * - awaiting-leader: the queue moves or opens, or its leader has no link
+ * - awaiting-room: the queue answers, but it is full or has a backlog
+ * - stalled: the queue does not answer
+ * - down: all nodes that could lead the queue have ended
+ * - blocked: another node of the queue has an alarm
+ */
+export type LineState = 'open' | 'awaiting-turn' | Obstacle | 'blocked';
+
+/**
+ * - wait: the message stays in the line
+ * - pause: the same, and the publisher must pause
+ * - detach: the same, but the publisher is done with it, so it counts towards none of that publisher's limits
+ * - nack: the message leaves the line, and the publisher is told
+ * - drop: the same for lack of memory. The node logs this, because many of these publishers get no results
+ */
+export type Verdict = 'wait' | 'pause' | 'detach' | 'nack' | 'drop';
+
+export interface Sender {
+  /**
+   * - client: a publisher of a protocol
+   * - dead-letters: messages that exist nowhere else, so a limited number of them wait for a queue that is down
+   * - best-effort: stands in for all publishers of the queue of a QoS 0 subscription, and cannot be paused
+   * - broker: events, traces, and the records of sessions and tasks
+   */
+  readonly role: 'client' | 'dead-letters' | 'best-effort' | 'broker';
+  readonly sink: PublisherSink;
+  readonly memory: WaitingMemory;
+  readonly isClosed: boolean;
+  /** See `PublishSink`. */
+  readonly isSentAway: boolean;
+  /** Returns whether the pending publishes are within these limits. Those of blocked lines do not count. */
+  hasAtMost(count: number, bytes: number): boolean;
+}
+
+interface Line {
+  readonly sender: Sender;
+  readonly destination: QueueDestination;
+  readonly share: Share;
+  /** True if the account was already full when the line began to wait. */
+  readonly isSurplus: boolean;
+}
+
+export function decide(state: LineState, line: Line, message: Message): Verdict {
+  const { role, sink, memory, isClosed, isSentAway } = line.sender;
+  if (state === 'awaiting-turn') return 'wait';
+  if (isSentAway) return 'nack';
+  if (role === 'best-effort' && state !== 'down') return hasSpareRoom(line.share, memory) ? 'wait' : 'drop';
+  // A pause limits nothing if clients connect again.
+  const isLasting = state === 'stalled' || state === 'down' || state === 'blocked';
+  if (isLasting && isClosed && line.isSurplus && memory.isFull) return 'drop';
+  if (state === 'blocked') return 'wait'; // `onBlocked` has stopped the publisher
+  // The node does not read a paused connection, so it may not learn for a minute that the client has left.
+  if (isLasting && role === 'client' && sink.isMover !== true && line.isSurplus && memory.isOverrun) return 'drop';
+  if (state === 'down' && !waitsForReturn(line.sender, message)) {
+    if (sink.ignoresResults !== true || !mayArriveLate(line.destination, message)) return 'nack';
+    return memory.isHalfFull ? 'drop' : 'detach'; // the queue may be down for days, and others need room too
+  }
+  // These two waits are usually short, so a pause is better than a growing backlog.
+  const { share } = line;
+  const isShort = state === 'awaiting-leader' || (state === 'awaiting-room' && share.isAhead);
+  return share.isUsedUp || (isShort && share.bytes > WINDOW_BYTES_MAX) ? 'pause' : 'wait';
+}
+
+/** Messages with QoS 0 share only half of the account. A short wait needs no share while the account has room. */
+function hasSpareRoom({ bytes }: Share, memory: WaitingMemory): boolean {
+  return bytes < memory.bytesMax / 2 - memory.usedBytes || (bytes < WINDOW_BYTES_MAX && !memory.isFull);
+}
+
+/** Dead letters use only half of the limits of their source queue, which would otherwise stop. */
+function waitsForReturn(sender: Sender, message: Message): boolean {
+  const { role, sink, isClosed } = sender;
+  if (role === 'dead-letters') {
+    return sink.hasRoomToWait !== false && sender.hasAtMost(DEAD_LETTERS_COUNT_MAX / 2, DEAD_LETTERS_BYTES_MAX / 2);
+  }
+  return !isClosed && (sink.isMover === true || (sink.waitsForLeaders === true && message.isPersistent));
+}
+
+/**
+ * A client without confirms cannot tell that a durable queue is down, because its declaration succeeds. So its messages
+ * wait for the queue, unless they have a time to live, which would begin only at their arrival.
+ */
+function mayArriveLate({ queue: { definition, settings } }: QueueDestination, { expirationMs }: Message): boolean {
+  if (expirationMs >= 0 || settings.messageTtlMs !== null) return false;
+  return definition.isDurable && definition.owner === null && !isTakenOver(definition, null);
+}
