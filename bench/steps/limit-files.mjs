@@ -47,6 +47,7 @@ async function replaceList(stage, contents) {
     writeFileSync(list, contents);
     renameSync(list, join(lists, 'list.crl'));
     await stage.until(() => node.output.includes('has expired'));
+    await node.stop(); // a kill could come before the probe has recorded the last step
   } finally {
     await node.discard();
   }
