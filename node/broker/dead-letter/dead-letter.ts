@@ -47,7 +47,7 @@ const LONG_KEY = lost('the routing key is longer than 255 bytes');
 const NO_ROOM = lost('their headers have no room for x-death');
 const CYCLE = lost('they go round in a circle');
 const REFUSED = lost('a queue that they go to refuses them: it is full, or its node is down');
-const BLOCKED = lost('their own queue has refused them, and an alarm blocks a queue that they go to');
+const BLOCKED = lost('their own queue has refused them, and too many wait for a queue that an alarm blocks');
 const NOT_ROUTED = lost('the type of an exchange that they go through is missing on this node, or has failed');
 
 interface DeadCopy {
@@ -173,12 +173,13 @@ export class DeadLetterPublisher implements DeadLetters, DeadLetterNode {
       const cycle = copy.headers === null ? NO_ROOM : CYCLE;
       return this.withoutRoute(dead, settings, matches.queues.length > 0 ? cycle : NO_QUEUE);
     }
-    // Without a sink, no source limits the copies that would wait.
-    const free =
-      dead.sink === null ? destinations.filter((it) => this.context.peerAlarms.reasonFor(it) === null) : destinations;
+    const writer = this.writerOf(dead.queue);
+    // Without a sink, no source stops when too many copies wait.
+    const mayWait = dead.sink !== null || writer.hasRoomToWait;
+    const free = mayWait ? destinations : destinations.filter((it) => this.context.peerAlarms.reasonFor(it) === null);
     if (free.length < destinations.length) this.lose(dead.queue, BLOCKED);
     if (free.length === 0) return 'done';
-    this.writerOf(dead.queue).send(free, copy.message, dead, isKept(dead, settings));
+    writer.send(free, copy.message, dead, isKept(dead, settings));
     return 'written';
   }
 

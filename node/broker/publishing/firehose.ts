@@ -45,7 +45,6 @@ const propertyNames: Readonly<Record<Exclude<keyof Properties, 'headers'>, strin
 export class Firehose implements PublisherSink {
   private readonly router: Router;
   private readonly writer: QueueWriter;
-  private readonly peerAlarms: QueueWriterContext['peerAlarms'];
   private readonly nodeName: string;
   private lastToken = 0;
   private isTracing = false;
@@ -53,7 +52,6 @@ export class Firehose implements PublisherSink {
   constructor(context: QueueWriterContext, router: Router, nodeName: string) {
     this.router = router;
     this.writer = new QueueWriter(context, this);
-    this.peerAlarms = context.peerAlarms;
     this.nodeName = nodeName;
   }
 
@@ -96,6 +94,9 @@ export class Firehose implements PublisherSink {
 
   onPublisherFlow(): void {}
 
+  /** Copies for a blocked queue wait. */
+  onBlocked(): void {}
+
   private trace(vhost: Vhost, traced: TracedMessage, extra: FieldTable): void {
     // Deliveries of trace copies, and deliveries that a copy causes, are not traced. That would be an endless loop.
     if (this.isTracing || traced.message.address.exchange === TRACE_EXCHANGE) return;
@@ -111,9 +112,10 @@ export class Firehose implements PublisherSink {
     this.isTracing = true;
     const copy = this.copyOf(message, routingKey, extra);
     const matches: Matches = this.router.route(vhost, exchange, routingKey, NO_KEYS, copy);
-    // Tracing blocks no publisher, so a blocked queue gets no copy. Nor does a stalled one that has used its share.
-    const free = matches.queues.filter((queue) => this.peerAlarms.reasonFor(queue) === null);
-    const lines = free.map((queue) => this.writer.lineTo(queue)).filter((it) => !it.isPaused || !it.isStalled);
+    // Tracing pauses no publisher, so a blocked or stalled queue gets no copy once it has used its share.
+    const lines = matches.queues
+      .map((queue) => this.writer.lineTo(queue))
+      .filter((it) => !(it.state === 'blocked' ? it.share.isUsedUp : it.isPaused && it.isStalled));
     if (lines.length > 0) this.writer.write(lines, copy, ++this.lastToken);
     this.isTracing = false;
   }

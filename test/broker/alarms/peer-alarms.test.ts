@@ -6,6 +6,7 @@ import { Refusal } from '../../../node/broker/base/refusal.ts';
 import type { QueueDestination } from '../../../node/broker/exchange/binding.ts';
 import { PENDING_COUNT_MAX } from '../../../node/broker/publishing/queue-writer.ts';
 import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
+import { putVhost } from '../../cluster/builders.ts';
 import { tableOf } from '../../support/queues/test-bench.ts';
 import { Client } from '../support/client.ts';
 import { message } from '../support/messages.ts';
@@ -191,14 +192,33 @@ describe('during the alarm of another node', () => {
     assert.deepEqual([sick.bodies, client.queue('to sick').status().unsettled], [['sick'], 0]);
   });
 
-  test('dead letters that no source keeps are dropped and counted', async () => {
-    const { two, sick, setAlarms } = await setUp();
+  /** Publishes more than a node keeps for a blocked queue, and expects the first messages to arrive after the alarm. */
+  function expectFirstToWait({ two, sick, setAlarms }: Awaited<ReturnType<typeof setUp>>): number {
+    const [count, client] = [200, new Client(two.b)];
     setAlarms(MEMORY);
+    for (let i = 0; i < count; i++) client.publish(String(i).padEnd(1024 * 1024));
+    two.settle();
+    assert.equal(sick.bodies.length, 0);
+    setAlarms(NONE);
+    const arrived = sick.bodies.map(Number);
+    assert.ok(arrived.length >= 30 && arrived.length <= 70, `${arrived.length} have waited`);
+    assert.deepEqual(arrived, [...arrived.keys()]);
+    return count - arrived.length;
+  }
+
+  test('dead letters that no source keeps wait up to a limit, and further ones are counted as lost', async () => {
+    const world = await setUp();
     const dead = { 'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': 'sick' };
     const values = { ...dead, 'x-max-length': 0, 'x-overflow': 'reject-publish-dlx' };
-    const queue = await two.b.session().declareQueue(queueRequest('q', { arguments: tableOf(values) }));
-    new Client(two.b).publish('refused');
-    setAlarms(NONE);
-    assert.deepEqual([sick.bodies, queue.counters.deadLettersLost], [[], 1]);
+    const queue = await world.two.b.session().declareQueue(queueRequest('q', { arguments: tableOf(values) }));
+    assert.equal(expectFirstToWait(world), queue.counters.deadLettersLost);
+  });
+
+  test('traces wait up to a limit', async () => {
+    const world = await setUp();
+    const binding = { source: 'amq.rabbitmq.trace', destination: 'sick', routingKey: 'publish.#', arguments: [] };
+    await world.two.b.session().bind({ ...binding, destinationKind: 'queue' });
+    world.two.apply(putVhost({ isTracing: true }));
+    expectFirstToWait(world);
   });
 });
