@@ -400,7 +400,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog, TiedS
     return sums.lanes;
   }
 
-  /** Calls `done` from the event loop when the byte counts of `lanes` are exact. Used by tests. */
+  /** Calls `done` from the event loop when the byte counts of `lanes` are exact, or damage prevents that. */
   whenCounted(done: () => void): void {
     this.upkeep.whenCounted(done);
   }

@@ -21,7 +21,7 @@ import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/t
 import type { Message } from '../../../proto/entry/message.ts';
 import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
 import type { QueuePath } from '../calls/carrier.ts';
-import { isTakenOver } from '../calls/taken-over.ts';
+import { isMovableWork } from '../calls/movable-work.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts';
 import { COUNTED, LATE, RemotePublishes } from './remote-publishes.ts';
 import { Share, type WaitingMemory } from './waiting-memory.ts';
@@ -126,7 +126,7 @@ export class PublishGate implements DeadlineItem, Flushable {
       if (this.state === 'down' && sink.mayWait?.(message, token) !== true) return PublishOutcome.unavailable;
       if (this.state !== 'flowing') flags |= COUNTED;
       // Another node may have taken over the work of a publisher that has waited.
-      if (this.isWaiting(sink) && isTakenOver(this.queue.definition, null)) flags |= LATE;
+      if (this.isWaiting(sink) && isMovableWork(this.queue.definition, null)) flags |= LATE;
     }
     const isAccepted = this.publishes.add(message, sink, token, path, flags);
     if (!isAccepted && this.state !== 'flowing') sink.onStalled?.(this.queue, true);
@@ -145,7 +145,7 @@ export class PublishGate implements DeadlineItem, Flushable {
    */
   private stops(line: WaitingLine, path: QueuePath | null): boolean {
     if (this.passing === 'all') return false;
-    const isOrdered = isTakenOver(this.queue.definition, null);
+    const isOrdered = isMovableWork(this.queue.definition, null);
     const hasMemory = this.state !== 'stalled' || !this.context.memory.isFull;
     const isUrgent = (isOrdered || line.isTransactional === true) && path !== null && hasMemory;
     if (!isUrgent && !(isOrdered && line.isRecord)) {

@@ -27,8 +27,8 @@ import { QueueQuestion } from '../../../proto/peer/queue-frames.ts';
 import type { TiedLog } from '../../../storage/messages/message-store.ts';
 import { Refusal } from '../base/refusal.ts';
 import type { Carrier, QueuePath } from '../calls/carrier.ts';
+import { isMovableWork } from '../calls/movable-work.ts';
 import { REMOVE_IF_EMPTY, REMOVE_IF_UNUSED, TOUCH_DECLARED } from '../calls/questions.ts';
-import { isTakenOver } from '../calls/taken-over.ts';
 import { QueueCounters } from '../meters/queue-counters.ts';
 import type { QueueOwner } from '../queue/context.ts';
 import { unknownStatus } from '../queue/inspection/queue-status.ts';
@@ -266,7 +266,7 @@ export class QueueClient implements LiveQueue, GateOwner {
    * mark them as redelivered (rule 22). Sessions and internal queues rely on the order of publishes and settles.
    */
   private probe(led: LedQueue): void {
-    if (this.publishPath(0) === null || this.gate.hasLines || isTakenOver(this.definition, null)) return;
+    if (this.publishPath(0) === null || this.gate.hasLines || isMovableWork(this.definition, null)) return;
     this.isProbing = true;
     this.interruptPublishes();
     led.probe?.({ onBarrier: () => this.sendWaitingPublishes() });
@@ -328,7 +328,9 @@ export class QueueClient implements LiveQueue, GateOwner {
   private maySubscribeLater({ isExclusive, isCancelledOnFailover, description }: SubscribeRequest): boolean {
     const { definition } = this;
     if (this.isDeleted || !(this.leader.isDown || definition.leader === NO_LEADER)) return false;
-    return definition.isDurable && !isExclusive && !isCancelledOnFailover && !isTakenOver(definition, description.user);
+    return (
+      definition.isDurable && !isExclusive && !isCancelledOnFailover && !isMovableWork(definition, description.user)
+    );
   }
 
   cancel(holder: HolderId, sink: QueueReplySink, token: number): void {

@@ -13,7 +13,7 @@ import {
   type QueueRequestHandler,
   TEXT_BYTES_MAX,
 } from '../../../proto/peer/queue-frames.ts';
-import { isTakenOver } from '../calls/taken-over.ts';
+import { isMovableWork } from '../calls/movable-work.ts';
 import {
   type CancelReason,
   FAILURE,
@@ -163,7 +163,7 @@ export class RemoteHolders {
     if (!isHeld && this.accepted?.get(position) !== epoch) return false;
     // The leader has used up credit for the delivery, so a consumer with credit must learn of it.
     if (request.hasCredit === true && holder.sink?.onAbsorbed === undefined) return false;
-    if (isTakenOver(this.queue.definition, request.description.user)) return false;
+    if (isMovableWork(this.queue.definition, request.description.user)) return false;
     if (isHeld) holder.hold(epoch, position, item.deliveryCount);
     else this.send(id, epoch, position, SettleOutcome.accept);
     holder.sink?.onAbsorbed?.(id);
@@ -270,10 +270,10 @@ export class RemoteHolders {
   /** Cancels the consumers that do not wait for the return of the queue's node (rule 59). */
   onUnavailable(): void {
     const { definition } = this.queue;
-    if (isTakenOver(definition, null)) this.endAll('unavailable');
+    if (isMovableWork(definition, null)) this.endAll('unavailable');
     for (const [id, { request }] of [...this.holders]) {
       if (request === null) continue;
-      if (request.isCancelledOnFailover || isTakenOver(definition, request.description.user))
+      if (request.isCancelledOnFailover || isMovableWork(definition, request.description.user))
         this.end(id, 'unavailable');
     }
   }

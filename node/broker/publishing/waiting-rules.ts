@@ -5,7 +5,7 @@
  * Source: docs/internals/publishing.md; replication rules 59 and 65.
  */
 import type { Message } from '../../../proto/entry/message.ts';
-import { isTakenOver } from '../calls/taken-over.ts';
+import { isMovableWork } from '../calls/movable-work.ts';
 import type { QueueDestination } from '../exchange/binding.ts';
 import type { PublisherSink } from '../front-end/session.ts';
 import { type Obstacle, WINDOW_BYTES_MAX } from '../proxy/publish-gate.ts';
@@ -98,5 +98,5 @@ function waitsForReturn(sender: Sender, message: Message): boolean {
  */
 function mayArriveLate({ queue: { definition, settings } }: QueueDestination, { expirationMs }: Message): boolean {
   if (expirationMs >= 0 || settings.messageTtlMs !== null) return false;
-  return definition.isDurable && definition.owner === null && !isTakenOver(definition, null);
+  return definition.isDurable && definition.owner === null && !isMovableWork(definition, null);
 }

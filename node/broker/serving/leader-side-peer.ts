@@ -29,8 +29,8 @@ import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
 import type { Refusal } from '../base/refusal.ts';
 import type { Carrier } from '../calls/carrier.ts';
 import { Loopback } from '../calls/loopback.ts';
+import { isMovableWork } from '../calls/movable-work.ts';
 import { encodeReply, TOUCH_DECLARED } from '../calls/questions.ts';
-import { isTakenOver } from '../calls/taken-over.ts';
 import type { Leadership } from '../leadership/leadership.ts';
 import type { Leaderships } from '../leadership/leaderships.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
@@ -180,7 +180,7 @@ export class LeaderSidePeer implements QueueRequestHandler, HoldingNode, Publish
   /** Called when the node is down but may return. Only holders whose work moves to another node are released. */
   onSilent(): void {
     for (const holder of [...this.holders.all()])
-      if (isTakenOver(holder.queue.definition, holder.user)) this.holders.drop(holder);
+      if (isMovableWork(holder.queue.definition, holder.user)) this.holders.drop(holder);
     // A stream must see that repeated offsets are late, because another reader may have stored newer ones.
     for (const [id, { queue }] of this.publishers) if (queue.definition.type === 'stream') this.publishers.delete(id);
   }

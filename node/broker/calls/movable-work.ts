@@ -8,7 +8,7 @@ import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import { sessionOfQueue } from '../../../cluster/metadata/subscription-queue.ts';
 
 /** @param user the consumer's user, or null for basic.get */
-export function isTakenOver(queue: QueueDefinition, user: string | null): boolean {
+export function isMovableWork(queue: QueueDefinition, user: string | null): boolean {
   return (
     user === 'rmq-internal' || queue.type === 'stream' || isInternalQueue(queue) || sessionOfQueue(queue.name) !== null
   );
