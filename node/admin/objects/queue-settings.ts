@@ -91,11 +91,11 @@ function withArgument(
   name: string,
   declared: SourcedValue,
   ofPolicies: SourcedSetting | undefined,
-  isLoneRequested: boolean,
+  isOverridden: boolean,
 ): SourcedSetting {
   if (ofPolicies === undefined) return { name, ...declared, overridden: [] };
   const { value, source, policy, overridden } = ofPolicies;
-  return isLoneRequested
+  return isOverridden
     ? { ...ofPolicies, overridden: [declared, ...overridden] }
     : { name, ...declared, overridden: [{ value, source, policy }, ...overridden] };
 }

@@ -57,6 +57,7 @@ import {
 } from './queue.ts';
 import { ReleasedMessages } from './requeue/released-messages.ts';
 import { type EffectivePolicy, effectiveSettings, type QueueSettings } from './settings/arguments.ts';
+import { canRefusePublishes } from './settings/can-refuse.ts';
 import type { QueueTypeRules } from './settings/type-rules.ts';
 
 export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, TimedQueue, GetQueue, QueueParts {
@@ -279,7 +280,11 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     if (this.admit !== null && !message.isRestored && !this.admit(message)) return PublishOutcome.rejected;
     if (!this.isDirty) this.wake();
     this.counters.publish++;
-    return this.contents.publish(message, sink, token);
+    const outcome = this.contents.publish(message, sink, token);
+    if (outcome === PublishOutcome.rejected) {
+      queueInvariant(this, canRefusePublishes(this.settings), '`canRefusePublishes` names each reason for a refusal');
+    }
+    return outcome;
   }
 
   subscribe(request: SubscribeRequest, consumer: ConsumerSink, sink: QueueReplySink, token: number): void {
