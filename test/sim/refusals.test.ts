@@ -36,13 +36,13 @@ for (const [name, policy, messages] of reasons) {
       const queue = connection.find(plan.name);
       assert.ok(!(route instanceof Refusal) && queue instanceof QueueClient);
 
-      const { onPublished } = queue;
-      queue.onPublished = () => {};
+      const { onPublished } = queue.gate;
+      queue.gate.onPublished = () => {};
       for (const [index, each] of messages().entries()) publisher.publish(route, each, index + 1);
       await life.world.live(100);
       assert.equal(results.length, 0);
       life.leader.kill();
-      queue.onPublished = onPublished;
+      queue.gate.onPublished = onPublished;
 
       await life.until(() => Object.keys(results).length === 3);
       assert.deepEqual(results, [true, false, true]);

@@ -104,7 +104,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
       if (type === 'leading') this.onServing(carrier);
       else this.askAgain(null);
     };
-    carrier.pathOf(NO_QUEUE).requests.onLead(this.ask(null, { onAnswer }), 0, 0);
+    carrier.pathOf(NO_QUEUE).requests.onLead(this.ask(null, onAnswer), 0, 0);
   }
 
   private onServing(carrier: Carrier): void {
@@ -120,7 +120,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
     this.askers.clear();
     this.requests.clear();
     for (const queue of this.queues.values()) queue.onLinkDown();
-    for (const { asker } of askers) asker.onAnswer({ type: 'moved' });
+    for (const { asker } of askers) asker({ type: 'moved' });
   }
 
   onEnded(): void {
@@ -184,7 +184,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   onPublished(queueId: number, outcome: number, firstSequence: number, count: number): void {
     if (queueId === REPLY_QUEUE_ID) this.replies.onArrived(firstSequence);
     // The outcome comes from a member of the cluster and is not checked.
-    this.queues.get(queueId)?.onPublished(outcome as PublishOutcome, firstSequence, count);
+    this.queues.get(queueId)?.gate.onPublished(outcome as PublishOutcome, firstSequence, count);
   }
 
   onReply(request: number, body: string, got: QueuedMessage | null): void {
@@ -198,11 +198,11 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
     this.askers.delete(request);
     requests.delete(request);
     if (requests.size === 0) this.requests.delete(asked.queue);
-    asked.asker.onAnswer(reply);
+    asked.asker(reply);
   }
 
   onFlow(queueId: number, isOpen: boolean): void {
-    this.queues.get(queueId)?.onLeaderFlow(isOpen);
+    this.queues.get(queueId)?.gate.onLeaderFlow(isOpen);
   }
 
   onCancelled(holder: HolderId, reason: string): void {
@@ -210,7 +210,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   }
 
   onCreditAnswer(holder: HolderId, token: number, available: number): void {
-    this.holders.get(holder)?.holders.get(holder)?.sink?.onCreditAnswer?.(holder, token, available);
+    this.holders.get(holder)?.holders.byId.get(holder)?.sink?.onCreditAnswer?.(holder, token, available);
   }
 
   onCheckpoint(holder: HolderId, checkpoint: number): void {

@@ -200,10 +200,18 @@ export class PublishGate implements DeadlineItem, Flushable {
 
   /** Handles the leader's answer to `count` publishes. */
   onPublished(outcome: PublishOutcome, firstSequence: number, count: number): void {
+    // These publishes wait here for the next epoch. If their publisher repeated them, later ones would overtake them.
+    // A queue without replicas moves only when it gets some, which this node may not know yet.
+    if (outcome === PublishOutcome.moved) return;
     for (let sequence = firstSequence; sequence < firstSequence + count; sequence++) {
       this.publishes.answer(sequence, outcome === PublishOutcome.gone ? this.afterDeletion(sequence) : outcome);
     }
     this.onRoom();
+  }
+
+  onLeaderFlow(isOpen: boolean): void {
+    this.isLeaderFull = !isOpen;
+    if (isOpen) this.onRoom();
   }
 
   /** A queue may have been deleted because this node was away. Its publishers must not take that for a confirm. */

@@ -199,13 +199,13 @@ export class QueueClient implements LiveQueue, GateOwner {
   private move(): void {
     const former = this.leader;
     former.removeQueue(this);
-    for (const id of this.holders.ids()) former.removeHolder(id);
+    for (const id of this.holders.byId.keys()) former.removeHolder(id);
     this.leader = this.leaderOf(this.definition.leader);
     this.isLeaderConfirmed = false;
     this.gate.isLeaderFull = false;
     this.isProbing = false;
     this.interruptPublishes();
-    for (const id of this.holders.ids()) this.leader.addHolder(id, this);
+    for (const id of this.holders.byId.keys()) this.leader.addHolder(id, this);
     this.leader.addQueue(this);
     former.endAsks(this);
     this.holders.cancelOnFailover();
@@ -292,18 +292,6 @@ export class QueueClient implements LiveQueue, GateOwner {
     return this.definition.leader === NO_LEADER ? null : this.leader.name;
   }
 
-  /** Handles the leader's answer to `count` publishes. */
-  onPublished(outcome: PublishOutcome, firstSequence: number, count: number): void {
-    // These publishes wait here for the next epoch. If their publisher repeated them, later ones would overtake them.
-    // A queue without replicas moves only when it gets some, which this node may not know yet.
-    if (outcome !== PublishOutcome.moved) this.gate.onPublished(outcome, firstSequence, count);
-  }
-
-  onLeaderFlow(isOpen: boolean): void {
-    this.gate.isLeaderFull = !isOpen;
-    if (isOpen) this.gate.onRoom();
-  }
-
   // Consuming
 
   subscribe(request: SubscribeRequest, consumer: ConsumerSink, sink: QueueReplySink, token: number): void {
@@ -335,7 +323,7 @@ export class QueueClient implements LiveQueue, GateOwner {
 
   cancel(holder: HolderId, sink: QueueReplySink, token: number): void {
     const { path } = this;
-    const known = this.holders.get(holder);
+    const known = this.holders.byId.get(holder);
     if (this.isDeleted || path === null) {
       // No leader has to be asked: nothing is delivered without a link, and an ended subscription is not repeated.
       known?.endSubscription();
@@ -343,7 +331,10 @@ export class QueueClient implements LiveQueue, GateOwner {
       return;
     }
     // Until the leader answers, the client still gets the deliveries that preceded the cancel.
-    const asker = this.asker(sink, token, () => known?.endSubscription(), { type: 'cancelled' });
+    const asker: RemoteAsker = (reply) => {
+      known?.endSubscription();
+      sink.onQueueReply(this, token, reply.type === 'moved' ? { type: 'cancelled' } : reply);
+    };
     path.requests.onCancel(this.leader.ask(this, asker), this.id, holder);
   }
 
@@ -414,14 +405,14 @@ export class QueueClient implements LiveQueue, GateOwner {
   ask(holder: HolderId, question: StreamQuestion, sink: QueueReplySink, token: number): void {
     const path = this.pathToAsk(sink, token, null, () => this.ask(holder, question, sink, token));
     if (path === null) return;
-    const request = this.leader.ask(this, this.asker(sink, token, null));
+    const request = this.leader.ask(this, this.asker(sink, token));
     path.requests.onAsk(request, this.id, holder, JSON.stringify(question));
   }
 
   private question(question: QueueQuestion, flags: number, sink: QueueReplySink, token: number): void {
     const path = this.pathToAsk(sink, token, null, () => this.question(question, flags, sink, token));
     if (path === null) return;
-    path.requests.onQuestion(this.leader.ask(this, this.asker(sink, token, null)), this.id, question, flags);
+    path.requests.onQuestion(this.leader.ask(this, this.asker(sink, token)), this.id, question, flags);
   }
 
   /** Returns null if the leader cannot be asked at present. This method then answers the sink, or calls `run` later. */
@@ -447,22 +438,11 @@ export class QueueClient implements LiveQueue, GateOwner {
     for (const { run } of this.parked.splice(0)) run();
   }
 
-  /**
-   * Returns the object that passes the leader's answer to `sink`.
-   * @param onLost the reply to use instead of `moved`
-   */
-  private asker(
-    sink: QueueReplySink,
-    token: number,
-    before: ((reply: QueueReply) => void) | null,
-    onLost: QueueReply | null = null,
-  ): RemoteAsker {
-    return {
-      onAnswer: (reply) => {
-        const told = reply.type === 'moved' && onLost !== null ? onLost : reply;
-        before?.(told);
-        sink.onQueueReply(this, token, told);
-      },
+  /** Returns the function that passes the leader's answer to `sink`. */
+  private asker(sink: QueueReplySink, token: number, before?: RemoteAsker): RemoteAsker {
+    return (reply) => {
+      before?.(reply);
+      sink.onQueueReply(this, token, reply);
     };
   }
 
@@ -486,12 +466,10 @@ export class QueueClient implements LiveQueue, GateOwner {
       return;
     }
     const number = ++this.leadQuestions;
-    const asker = {
-      onAnswer: (reply: QueueReply): void => {
-        if (this.isDeleted || number !== this.leadQuestions) return;
-        if (reply.type === 'leading') this.begin(carrier);
-        else this.leader.askAgain(this);
-      },
+    const asker: RemoteAsker = ({ type }) => {
+      if (this.isDeleted || number !== this.leadQuestions) return;
+      if (type === 'leading') this.begin(carrier);
+      else this.leader.askAgain(this);
     };
     carrier.pathOf(this.id).requests.onLead(this.leader.ask(this, asker), this.id, this.definition.epoch);
   }

@@ -1,4 +1,5 @@
 /** One consumer, or one channel that uses basic.get, in a QueueClient. */
+import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import { RunMap } from '../../../proto/base/run-map.ts';
 import type { HeldMessage } from '../../../proto/peer/queue-frames.ts';
 import type { ConsumerSink, SubscribeRequest } from '../queue/queue.ts';
@@ -19,7 +20,7 @@ export class RemoteHolder {
   /** The epoch of each unsettled delivery, by position. */
   readonly held = new RunMap();
   /** Their delivery counts, except those that are 0. */
-  private counts: Map<number, number> | null = null;
+  private readonly counts = new LazyMap<number, number>();
 
   /** True if the holder has neither a subscription nor messages. */
   get isIdle(): boolean {
@@ -28,24 +29,21 @@ export class RemoteHolder {
 
   hold(epoch: number, position: number, deliveryCount: number): void {
     this.held.set(position, epoch);
-    if (deliveryCount === 0) this.counts?.delete(position);
-    else {
-      this.counts ??= new Map();
-      this.counts.set(position, deliveryCount);
-    }
+    if (deliveryCount > 0) this.counts.set(position, deliveryCount);
+    else if (this.counts.size > 0) this.counts.delete(position);
   }
 
   /** Forgets a delivery, and returns its count. */
   forget(position: number): number {
     this.held.delete(position);
-    const count = this.counts?.get(position) ?? 0;
-    if (count > 0) this.counts?.delete(position);
+    const count = this.counts.get(position) ?? 0;
+    if (count > 0) this.counts.delete(position);
     return count;
   }
 
   clear(): void {
     this.held.clear();
-    this.counts = null;
+    this.counts.clear();
   }
 
   /** Ends the subscription. The holder keeps its unsettled messages. */

@@ -38,7 +38,8 @@ const EMPTY_CHANGE: Modification = { isFailed: false, annotations: null };
 
 export class RemoteHolders {
   private readonly queue: QueueClient;
-  private readonly holders = new Map<HolderId, RemoteHolder>();
+  /** Only `open` and `drop` change it. */
+  readonly byId = new Map<HolderId, RemoteHolder>();
   private readonly settles: RemoteSettles;
   /** The epochs of the messages whose acknowledgements the last `repeat` has sent, by position. */
   private accepted: Map<number, number> | null = null;
@@ -53,26 +54,18 @@ export class RemoteHolders {
     this.settles = new RemoteSettles(queue.id);
   }
 
-  ids(): Iterable<HolderId> {
-    return this.holders.keys();
-  }
-
-  get(id: HolderId): RemoteHolder | undefined {
-    return this.holders.get(id);
-  }
-
   get isIdle(): boolean {
-    return this.holders.size === 0 && this.settles.count === 0;
+    return this.byId.size === 0 && this.settles.count === 0;
   }
 
   get hasUnsettled(): boolean {
-    return [...this.holders.values()].some(({ held }) => held.size > 0);
+    return [...this.byId.values()].some(({ held }) => held.size > 0);
   }
 
   /** Pauses or resumes all consumers, whatever their own flow is. */
   setPaused(isPaused: boolean): void {
     this.isPaused = isPaused;
-    for (const [id, { isFlowOpen }] of [...this.holders]) this.sendFlow(id, isFlowOpen);
+    for (const [id, { isFlowOpen }] of [...this.byId]) this.sendFlow(id, isFlowOpen);
   }
 
   private sendFlow(id: HolderId, isOpen: boolean): void {
@@ -83,23 +76,17 @@ export class RemoteHolders {
     const { path } = this.queue;
     const { request } = holder;
     if (path === null || request === null) {
-      asker.onAnswer({ type: 'moved' });
+      asker({ type: 'moved' });
       return;
     }
     holder.checkpoint = 0; // the leader begins a new window
     holder.settlesOnArrival = request.isAutoAck && path.publishHere === undefined;
     path.requests.onSubscribe({
+      ...request,
       request: this.queue.leader.ask(this.queue, asker),
       queueId: this.queue.id,
-      holder: id,
-      isAutoAck: request.isAutoAck,
-      isExclusive: request.isExclusive,
-      priority: request.priority,
-      prefetch: request.prefetch,
-      ackTimeoutMs: request.ackTimeoutMs,
       isFlowOpen: holder.isFlowOpen && !this.isPaused,
       hasCredit: request.hasCredit === true,
-      consumerTag: request.consumerTag,
       description: describe(request),
       held: this.list(id),
       isComplete: this.isComplete(holder),
@@ -109,7 +96,7 @@ export class RemoteHolders {
 
   /** Returns the messages that the leader must assign to a holder, including those whose settles it may have missed. */
   private list(id: HolderId): HeldMessage[] {
-    const held = this.holders.get(id)?.list(this.listRoom) ?? [];
+    const held = this.byId.get(id)?.list(this.listRoom) ?? [];
     this.settles.list(id, held, this.listRoom);
     this.listRoom -= held.length;
     return held;
@@ -120,7 +107,7 @@ export class RemoteHolders {
   }
 
   setFlow(holder: HolderId, isOpen: boolean): void {
-    const known = this.holders.get(holder);
+    const known = this.byId.get(holder);
     if (known === undefined || known.isFlowOpen === isOpen) return;
     known.isFlowOpen = isOpen;
     this.sendFlow(holder, isOpen);
@@ -129,7 +116,7 @@ export class RemoteHolders {
 
   /** Returns a checkpoint to the leader, as soon as the consumer can take more. */
   onCheckpoint(id: HolderId, checkpoint: number): void {
-    const holder = this.holders.get(id);
+    const holder = this.byId.get(id);
     if (holder === undefined) return;
     const isOpen = holder.isFlowOpen && !(holder.settlesOnArrival && this.settles.count > UNANSWERED_SETTLES_MAX);
     holder.checkpoint = isOpen ? 0 : checkpoint;
@@ -138,7 +125,7 @@ export class RemoteHolders {
 
   /** Handles a delivery from the leader. */
   onDelivery(id: HolderId, item: QueuedMessage, message: Message): void {
-    const holder = this.holders.get(id);
+    const holder = this.byId.get(id);
     if (holder === undefined || holder.request === null || holder.sink === null) return;
     const { request, sink } = holder;
     const { epoch, position, isRedelivered, deliveryCount, failedCount } = item;
@@ -172,7 +159,7 @@ export class RemoteHolders {
 
   /** Handles the answer to a `get`, before the client sees it. */
   onGetAnswer(id: HolderId, isAutoAck: boolean, reply: QueueReply): void {
-    const holder = this.holders.get(id);
+    const holder = this.byId.get(id);
     // If the answer was lost, `repeat` tells the leader that its message did not arrive.
     if (holder === undefined || reply.type === 'moved') return;
     if (reply.type === 'got') {
@@ -189,16 +176,15 @@ export class RemoteHolders {
   }
 
   onConsumerCancelled(id: HolderId, reason: CancelReason): void {
-    const holder = this.holders.get(id);
+    const holder = this.byId.get(id);
     const sink = holder?.sink;
-    if (holder === undefined || sink === null || sink === undefined) return;
-    holder.endSubscription();
-    sink.onCancelled(id, reason);
+    holder?.endSubscription();
+    sink?.onCancelled(id, reason);
   }
 
   /** Returns all messages of a holder, and cancels its consumer. */
   end(id: HolderId, reason: CancelReason): void {
-    const sink = this.holders.get(id)?.sink;
+    const sink = this.byId.get(id)?.sink;
     if (reason === 'queue-deleted') this.drop(id);
     else this.release(id);
     sink?.onCancelled(id, reason);
@@ -206,7 +192,7 @@ export class RemoteHolders {
 
   /** Called when the leader has requeued all messages of this holder. */
   onAckTimeout(id: HolderId, timeoutMs: number): void {
-    const holder = this.holders.get(id);
+    const holder = this.byId.get(id);
     holder?.clear();
     holder?.sink?.onAckTimeout(id, timeoutMs);
   }
@@ -217,7 +203,7 @@ export class RemoteHolders {
       return;
     }
     if (outcome === SettleOutcome.requeue && isReturnDelayed(this.queue.settings.retry, false)) change ??= EMPTY_CHANGE;
-    const known = this.holders.get(holder);
+    const known = this.byId.get(holder);
     if (known === undefined || known.held.get(position) !== epoch) return;
     const deliveryCount = known.forget(position);
     const requests = this.queue.path?.requests ?? null;
@@ -237,15 +223,14 @@ export class RemoteHolders {
   onSettled(through: number): void {
     const wasFull = this.settles.count > UNANSWERED_SETTLES_MAX;
     this.settles.answer(through);
-    if (wasFull)
-      for (const [id, { checkpoint }] of this.holders) if (checkpoint !== 0) this.onCheckpoint(id, checkpoint);
+    if (wasFull) for (const [id, { checkpoint }] of this.byId) if (checkpoint !== 0) this.onCheckpoint(id, checkpoint);
   }
 
   open(id: HolderId): RemoteHolder {
-    let holder = this.holders.get(id);
+    let holder = this.byId.get(id);
     if (holder === undefined) {
       holder = new RemoteHolder();
-      this.holders.set(id, holder);
+      this.byId.set(id, holder);
       this.queue.leader.addHolder(id, this.queue);
     }
     return holder;
@@ -253,7 +238,7 @@ export class RemoteHolders {
 
   drop(id: HolderId): boolean {
     this.queue.leader.removeHolder(id);
-    return this.holders.delete(id);
+    return this.byId.delete(id);
   }
 
   release(id: HolderId, cause?: ReleaseCause): void {
@@ -263,15 +248,15 @@ export class RemoteHolders {
   }
 
   endAll(reason: CancelReason): void {
-    for (const id of [...this.holders.keys()]) this.end(id, reason);
-    this.settles.clear();
+    for (const id of [...this.byId.keys()]) this.end(id, reason);
+    this.settles.answer(Number.POSITIVE_INFINITY);
   }
 
   /** Cancels the consumers that do not wait for the return of the queue's node (rule 59). */
   onUnavailable(): void {
     const { definition } = this.queue;
     if (isMovableWork(definition, null)) this.endAll('unavailable');
-    for (const [id, { request }] of [...this.holders]) {
+    for (const [id, { request }] of [...this.byId]) {
       if (request === null) continue;
       if (request.isCancelledOnFailover || isMovableWork(definition, request.description.user))
         this.end(id, 'unavailable');
@@ -280,7 +265,7 @@ export class RemoteHolders {
 
   /** Cancels the consumers that subscribed with x-cancel-on-ha-failover. */
   cancelOnFailover(): void {
-    for (const [id, { request }] of [...this.holders]) {
+    for (const [id, { request }] of [...this.byId]) {
       if (request?.isCancelledOnFailover === true) this.onConsumerCancelled(id, 'failover');
     }
   }
@@ -292,39 +277,34 @@ export class RemoteHolders {
     if (replication !== null && epoch !== this.repeatedEpoch) this.listRoom = CLAIMS_MAX;
     this.repeatedEpoch = epoch;
     this.accepted = this.settles.count === 0 ? null : this.settles.accepted();
-    const requeuing = this.settles.forgetReturned((id, position) => this.holders.get(id)?.held.get(position));
-    for (const [id, holder] of this.holders) {
+    const requeuing = this.settles.forgetReturned((id, position) => this.byId.get(id)?.held.get(position));
+    for (const [id, holder] of this.byId) {
       holder.mayHaveRequeued ||= requeuing.has(id);
       holder.sink?.onResubscribing?.(id);
       if (holder.request !== null) this.sendSubscribe(id, holder, this.resubscriber(id, holder));
       else requests.onAttach(this.queue.id, id, this.list(id), this.isComplete(holder));
     }
     // A new leader accepts a settle only from the message's holder, so a released one is attached for its settles.
-    const released = [...this.settles.holders()].filter((id) => !this.holders.has(id));
+    const released = [...this.settles.holders()].filter((id) => !this.byId.has(id));
     for (const id of released) requests.onAttach(this.queue.id, id, this.list(id));
     this.listRoom = Number.POSITIVE_INFINITY;
     this.settles.repeat(requests, this.queue.hasFeature('work_queues'));
     for (const id of released) requests.onRelease(this.queue.id, id);
-    for (const [id, { isIdle }] of this.holders) if (isIdle) this.release(id);
+    for (const [id, { isIdle }] of this.byId) if (isIdle) this.release(id);
   }
 
   private resubscriber(id: HolderId, holder: RemoteHolder): RemoteAsker {
-    return {
-      onAnswer: (reply) => {
-        if (reply.type === 'subscribed') {
-          holder.mayHaveRequeued = false;
-          holder.wasActive = false;
-          this.holders.get(id)?.sink?.onResubscribed?.(id);
-          return;
-        }
-        const isLinked = this.queue.leader.carrier !== null;
-        // Without a link, or for a replicated queue, the subscription is repeated on the next link or to the next
-        // leader. Otherwise the leader is not ready yet: the consumer is cancelled, and its channel subscribes again.
-        if (reply.type === 'moved') {
-          if (isLinked && this.queue.definition.replication === null) this.onConsumerCancelled(id, 'failover');
-        } else if (reply.type === 'gone') this.onConsumerCancelled(id, 'queue-deleted');
-        else this.onConsumerCancelled(id, 'unavailable');
-      },
+    return ({ type }) => {
+      if (type === 'subscribed') {
+        holder.mayHaveRequeued = false;
+        holder.wasActive = false;
+        this.byId.get(id)?.sink?.onResubscribed?.(id);
+      } else if (type !== 'moved') this.onConsumerCancelled(id, type === 'gone' ? 'queue-deleted' : 'unavailable');
+      // Without a link, or for a replicated queue, the subscription is repeated on the next link or to the next
+      // leader. Otherwise the leader is not ready yet: the consumer is cancelled, and its channel subscribes again.
+      else if (this.queue.leader.carrier !== null && this.queue.definition.replication === null) {
+        this.onConsumerCancelled(id, 'failover');
+      }
     };
   }
 }

@@ -29,9 +29,7 @@ export interface RemoteLeader {
 }
 
 /** Receives the answer to a request. */
-export interface RemoteAsker {
-  onAnswer(reply: QueueReply): void;
-}
+export type RemoteAsker = (reply: QueueReply) => void;
 
 /** Returns the node with this id. The id is empty while the queue has no leader. */
 export type LeaderOf = (nodeId: string) => RemoteLeader;

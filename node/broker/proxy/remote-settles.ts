@@ -84,9 +84,8 @@ export class RemoteSettles {
   /** Adds the messages of the holder's unanswered settles to `found`, until it has `countMax`. */
   list(holder: HolderId, found: HeldMessage[], countMax: number): void {
     for (let i = 0; i < this.runs.length && found.length < countMax; i++) {
-      const run = this.runs.at(i);
-      if (run.holder !== holder) continue;
-      const { epoch, position, count } = run;
+      const { holder: settler, epoch, position, count } = this.runs.at(i);
+      if (settler !== holder) continue;
       for (let j = 0; j < count && found.length < countMax; j++) found.push({ epoch, position: position + j });
     }
   }
@@ -141,9 +140,7 @@ export class RemoteSettles {
   }
 
   holders(): Set<HolderId> {
-    const holders = new Set<HolderId>();
-    for (let i = 0; i < this.runs.length; i++) holders.add(this.runs.at(i).holder);
-    return holders;
+    return new Set(Array.from({ length: this.runs.length }, (_, i) => this.runs.at(i).holder));
   }
 
   /**
@@ -157,11 +154,5 @@ export class RemoteSettles {
       const repeated = change !== undefined && namesCounts ? { ...change, deliveryCount } : change;
       writer.onSettle(this.queueId, number, holder, epoch, position, outcome, count, repeated);
     }
-  }
-
-  clear(): void {
-    this.runs.clear();
-    this.annotationsBytes = 0;
-    this.count = 0;
   }
 }

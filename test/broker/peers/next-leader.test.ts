@@ -35,7 +35,7 @@ class Leader implements RemoteLeader {
   }
 
   answerAll(reply: QueueReply): void {
-    for (const asker of this.askers.splice(0)) asker.onAnswer(reply);
+    for (const asker of this.askers.splice(0)) asker(reply);
   }
 
   addHolder(holder: HolderId, queue: QueueClient): void {

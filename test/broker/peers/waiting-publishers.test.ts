@@ -31,7 +31,7 @@ function setUp(isReplicated = true) {
   const leader = {
     carrier: onePath({ requests }),
     ...{ isServing: true, isDown: false, addQueue: nothing },
-    ask: (_queue: QueueClient, asker: RemoteAsker) => void asker.onAnswer({ type: 'leading' }),
+    ask: (_queue: QueueClient, asker: RemoteAsker) => void asker({ type: 'leading' }),
   };
   const definition = queue({ id: 1, leader: 'a', epoch: 1, replication: isReplicated ? REPLICATED_ON_A : null });
   const remote = new QueueClient(definition, null, () => leader as unknown as RemoteLeader, new FakeOwner(), UNWATCHED);
@@ -46,7 +46,7 @@ function setUp(isReplicated = true) {
       writer.write(targets, message('', 'q'), ++token);
       return heard.splice(0);
     },
-    answer: (first: number, count: number) => remote.onPublished(PublishOutcome.accepted, first, count),
+    answer: (first: number, count: number) => remote.gate.onPublished(PublishOutcome.accepted, first, count),
   };
 }
 

@@ -208,8 +208,8 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'messages that were delivered before a cancel reach the consumer',
     file: QUEUE,
-    from: 'const asker = this.asker(sink, token, () => known?.endSubscription()',
-    to: 'known?.endSubscription(); const asker = this.asker(sink, token, () => {}',
+    from: 'const known = this.holders.byId.get(holder);',
+    to: 'const known = this.holders.byId.get(holder); known?.endSubscription();',
     by: { lives: 'cancels' },
   },
   {
@@ -243,7 +243,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'credit is sent again after a repeated subscription (rule 47)',
     file: 'node/broker/proxy/remote-holders.js',
-    from: 'this.holders.get(id)?.sink?.onResubscribed?.(id);',
+    from: 'this.byId.get(id)?.sink?.onResubscribed?.(id);',
     to: '',
     by: { lives: 'credits' },
   },
