@@ -187,8 +187,8 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     const keptBytesMax = parts.keptBytesMax ?? keptBytesMaxOf(Infinity);
     this.waitingMemory = new WaitingMemory(keptBytesMax, parts.onNote);
     this.gates = { clock, turn, deadlines, memory: this.waitingMemory };
-    const wideFanout = new WideFanout(clock, turn, deadlines);
-    const windDown = new WindDown(clock, deadlines, wideFanout, () => this.queueClients());
+    const wideFanout = new WideFanout(this.gates);
+    const windDown = new WindDown(this.gates, wideFanout, () => this.queueClients());
     this.windDown = windDown;
     const feeding = { ...this.gates, peerAlarms, store: parts.store, windDown, wideFanout, caches };
     const router = new Router(createFaultLog(clock, parts.onNote));
@@ -473,7 +473,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
 
   /** Creates a publisher for the broker's own messages. Each announcer has its own limits. */
   createAnnouncer(): Announcer {
-    return new Announcer(this.session, this.topology, this.session.router, this.parts.onNote);
+    return new Announcer(this.session);
   }
 
   /** Republishes the messages of a local replica to their queue. Resolves with their number. @throws Refusal */

@@ -7,16 +7,11 @@
 import { encodeProperties, type Properties } from '../../../proto/amqp091/properties.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
 import { type Flushable, TurnStage } from '../../../proto/base/turn-queue.ts';
-import { Address } from '../../../proto/entry/address.ts';
-import { type Message, NO_KEYS, plainMessage } from '../../../proto/entry/message.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import type { PublisherSink } from '../front-end/session.ts';
 import type { Router } from '../topology/router.ts';
 import type { Topology } from '../topology/topology.ts';
-import type { Vhost } from '../topology/vhost.ts';
-import { PENDING_COUNT_MAX, QueueWriter, type QueueWriterContext } from './queue-writer.ts';
+import { ownPublisher } from './own-publisher.ts';
+import { PENDING_COUNT_MAX, QueueWriter, type QueueWriterContext, UNHEARD } from './queue-writer.ts';
 
-const SHORT_STRING_BYTES_MAX = 255;
 /** Maximum number of announcements that wait to be published. */
 export const WAITING_MAX = 10_000;
 /** Maximum number of announcements published in one turn: about a millisecond of work. */
@@ -35,92 +30,55 @@ export interface Announcement {
   readonly messages: () => readonly AnnouncedMessage[];
 }
 
-export class Announcer implements PublisherSink, Flushable {
+export class Announcer implements Flushable {
   readonly turnStage = TurnStage.queues;
   isDirty = false;
   private droppedCount = 0;
-  /** Drops are logged when their count reaches 1, 10, 100 and so on. */
-  private nextLoggedCount = 1;
-  private readonly onNote: (text: string) => void;
-  private readonly context: QueueWriterContext;
-  private readonly topology: Pick<Topology, 'vhosts'>;
-  private readonly router: Router;
-  private readonly writer: QueueWriter;
+  private readonly context: QueueWriterContext & {
+    readonly topology: Pick<Topology, 'vhosts'>;
+    readonly router: Router;
+  };
+  private readonly publish: ReturnType<typeof ownPublisher>;
   private readonly waiting = new RingQueue<Announcement>();
-  private lastToken = 0;
 
-  constructor(
-    context: QueueWriterContext,
-    topology: Pick<Topology, 'vhosts'>,
-    router: Router,
-    onNote: (text: string) => void,
-  ) {
-    this.onNote = onNote;
+  constructor(context: Announcer['context']) {
     this.context = context;
-    this.topology = topology;
-    this.router = router;
-    this.writer = new QueueWriter(context, this);
+    const writer = new QueueWriter(context, UNHEARD);
+    this.publish = ownPublisher(writer, context.router, (it) => !it.isPaused && it.pendingCount < PENDING_COUNT_MAX);
   }
 
   /** Returns whether the exchange exists and anything is bound to it. */
   isWanted(vhost: string, exchange: string): boolean {
-    return (this.topology.vhosts.get(vhost)?.exchanges.get(exchange)?.bindingsFrom.size ?? 0) > 0;
+    return (this.context.topology.vhosts.get(vhost)?.exchanges.get(exchange)?.bindingsFrom.size ?? 0) > 0;
   }
 
   announce(announcement: Announcement): void {
-    if (this.waiting.length >= WAITING_MAX) {
-      this.countDrop(announcement.exchange);
-      return;
-    }
-    this.waiting.push(announcement);
+    if (this.waiting.length < WAITING_MAX) this.waiting.push(announcement);
+    else this.countDrop(announcement.exchange);
     this.context.turn.markDirty(this);
   }
 
   flush(): void {
-    for (let left = PER_TURN_MAX; left > 0; left--) {
-      const next = this.waiting.shift();
-      if (next === null) return;
-      this.publishAll(next);
-    }
+    for (let left = PER_TURN_MAX; left > 0 && this.waiting.length > 0; left--) this.publishAll(this.waiting.shift()!);
     if (this.waiting.length > 0) this.context.turn.markDirty(this);
   }
 
-  onPublishDone(): void {}
-
-  onPublisherFlow(): void {}
-
+  /** Drops are logged when their count reaches 1, 10, 100 and so on. */
   private countDrop(exchange: string): void {
-    if (++this.droppedCount < this.nextLoggedCount) return;
-    this.nextLoggedCount *= 10;
-    this.onNote(`exchange '${exchange}' can't keep up; messages dropped so far: ${this.droppedCount}`);
+    if (!Number.isInteger(Math.log10(++this.droppedCount))) return;
+    this.context.memory.onNote(`exchange '${exchange}' can't keep up; messages dropped so far: ${this.droppedCount}`);
   }
 
   private publishAll({ vhost: vhostName, exchange: name, messages }: Announcement): void {
-    const vhost = this.topology.vhosts.get(vhostName);
+    const vhost = this.context.topology.vhosts.get(vhostName);
     const exchange = vhost?.exchanges.get(name);
     if (vhost === undefined || exchange === undefined || exchange.bindingsFrom.size === 0) return;
-    for (const message of messages()) this.publish(vhost, exchange, message);
-  }
-
-  private publish(vhost: Vhost, exchange: Exchange, { routingKey, properties, body }: AnnouncedMessage): void {
-    if (Buffer.byteLength(routingKey) > SHORT_STRING_BYTES_MAX) {
-      this.countDrop(exchange.definition.name);
-      return;
+    for (const { routingKey, properties, body } of messages()) {
+      const isPersistent = properties.deliveryMode === 2;
+      const result = this.publish(vhost, exchange, routingKey, encodeProperties(properties), body, isPersistent);
+      if (result.hasDropped) this.countDrop(name);
+      exchange.counters.publishIn++;
+      exchange.counters.publishOut += result.count;
     }
-    const message = messageOf(new Address(exchange.definition.name, routingKey), properties, body);
-    const matches = this.router.route(vhost, exchange, routingKey, NO_KEYS, message);
-    const lines = matches.queues
-      .map((queue) => this.writer.lineTo(queue))
-      .filter((line) => !line.isPaused && line.pendingCount < PENDING_COUNT_MAX);
-    if (lines.length < matches.queues.length) this.countDrop(exchange.definition.name);
-    exchange.counters.publishIn++;
-    exchange.counters.publishOut += lines.length;
-    if (lines.length > 0) this.writer.write(lines, message, ++this.lastToken);
   }
-}
-
-function messageOf(address: Address, properties: Partial<Properties>, body: Buffer): Message {
-  const head = encodeProperties(properties);
-  const bytes = Buffer.concat([head, body]);
-  return plainMessage(address, properties.deliveryMode === 2, -1, bytes, 0, head.length, bytes.length);
 }

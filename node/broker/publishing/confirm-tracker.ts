@@ -19,72 +19,62 @@ const SLOTS_MIN = 8;
 const NO_TOKENS = new Float64Array(0);
 const NO_COUNTS = new Int32Array(0);
 const NO_MESSAGES: null[] = new Array<null>(1).fill(null);
-const NO_SLOTS_MASK = -1;
 /** Number of answers for a publish to one queue: the queue's answer, and the extra one of `QueueWriter.write`. */
 const PLAIN_ANSWERS = 2;
 /** A new peak above this number is no sign of a waiting publisher. Each message of a large transaction sets one. */
 const NEW_PEAK_MAX = 1024;
 
 export class ConfirmTracker {
+  /** Number of pending tokens. */
+  count = 0;
+  /** Memory of the pending messages. */
+  bytes = 0;
   private tokens = NO_TOKENS;
   private remaining = NO_COUNTS;
   /** The queues that have the message or may still take it. A rejection sets it to 0. */
   private takers = NO_COUNTS;
   private messages: (Message | null)[] = NO_MESSAGES;
-  private mask = NO_SLOTS_MASK;
+  private mask = -1;
   private head = 0;
   /** Slots in use, gaps included. */
   private span = 0;
   private lastToken = -1;
-  private live = 0;
   /** Peak number of pending tokens in the current burst. A burst ends when no token is pending. */
   private most = 0;
   /** Peak of the previous burst, or of the current one if that is higher. */
   private usualMost = 1;
   private isNewPeak = false;
-  private liveBytes = 0;
   /** The memory of pending transient messages. A message counts once for each missing answer beyond `PLAIN_ANSWERS`. */
   fanOutBytes = 0;
-
-  /** Number of pending tokens. */
-  get count(): number {
-    return this.live;
-  }
 
   /**
    * True if the number of pending tokens is at its recent peak. A publisher with a fixed confirm window is then waiting
    * for an answer.
    */
   get isAtMost(): boolean {
-    return this.live === this.usualMost && !(this.isNewPeak && this.live > NEW_PEAK_MAX);
+    return this.count === this.usualMost && !(this.isNewPeak && this.count > NEW_PEAK_MAX);
   }
 
   get oldestToken(): number | null {
-    return this.live === 0 ? null : this.tokens[this.head]!;
+    return this.count === 0 ? null : this.tokens[this.head]!;
   }
 
-  /** Memory of the pending messages. */
-  get bytes(): number {
-    return this.liveBytes;
-  }
-
-  /** Adds a token that needs `answers` answers. The token must be greater than all earlier tokens. */
-  open(token: number, message: Message, answers: number, queueCount = 1): void {
+  /** Adds a token that needs `PLAIN_ANSWERS` answers. The token must be greater than all earlier tokens. */
+  open(token: number, message: Message, queueCount = 1): void {
     invariant(token > this.lastToken, 'the tokens of a publisher rise');
     if (this.span > this.mask) this.makeRoom();
     const slot = (this.head + this.span) & this.mask;
     this.span++;
     this.tokens[slot] = token;
-    this.remaining[slot] = answers;
+    this.remaining[slot] = PLAIN_ANSWERS;
     this.takers[slot] = queueCount;
     this.messages[slot] = message;
     this.lastToken = token;
-    this.live++;
-    if (this.live > this.most) this.most = this.live;
-    this.isNewPeak = this.live > this.usualMost;
-    if (this.isNewPeak) this.usualMost = this.live;
-    this.liveBytes += message.memoryBytes;
-    if (answers > PLAIN_ANSWERS) this.countCopies(slot, answers - PLAIN_ANSWERS);
+    this.count++;
+    if (this.count > this.most) this.most = this.count;
+    this.isNewPeak = this.count > this.usualMost;
+    if (this.isNewPeak) this.usualMost = this.count;
+    this.bytes += message.memoryBytes;
   }
 
   /** Increases the number of answers that a token needs. */
@@ -113,30 +103,20 @@ export class ConfirmTracker {
   /** Returns whether the publish was accepted. */
   close(token: number): boolean {
     const slot = this.slotOf(token);
-    this.live--;
-    if (this.live === 0) {
+    this.count--;
+    if (this.count === 0) {
       this.usualMost = this.most;
       this.most = 0;
     }
-    this.liveBytes -= this.messages[slot]!.memoryBytes;
+    this.bytes -= this.messages[slot]!.memoryBytes;
     this.messages[slot] = null;
     while (this.span > 0 && this.messages[this.head] === null) {
       this.head = (this.head + 1) & this.mask;
       this.span--;
     }
     if (isChecking)
-      invariant(this.live > 0 || this.liveBytes + this.fanOutBytes === 0, 'answered publishes use no memory');
+      invariant(this.count > 0 || this.bytes + this.fanOutBytes === 0, 'answered publishes use no memory');
     return this.takers[slot]! > 0;
-  }
-
-  /** Frees the ring if no token is pending. */
-  shrink(): void {
-    if (this.live > 0) return;
-    this.tokens = NO_TOKENS;
-    this.remaining = this.takers = NO_COUNTS;
-    this.messages = NO_MESSAGES;
-    this.mask = NO_SLOTS_MASK;
-    this.head = 0;
   }
 
   private countCopies(slot: number, count: number): void {
@@ -145,33 +125,22 @@ export class ConfirmTracker {
   }
 
   private slotOf(token: number): number {
-    const slot = this.find(token);
-    invariant(slot !== -1, 'a queue answers each pending publish once');
-    return slot;
-  }
-
-  private find(token: number): number {
-    if (this.span === 0) return -1;
-    const distance = token - this.tokens[this.head]!;
-    if (distance < 0) return -1;
-    const guess = (this.head + Math.min(distance, this.span - 1)) & this.mask;
-    if (this.tokens[guess] === token) return this.messages[guess] === null ? -1 : guess;
+    const { tokens, head, mask } = this;
     let low = 0;
-    let high = this.span - 1;
-    while (low <= high) {
+    let high = Math.min(token - tokens[head]!, this.span - 1);
+    while (low < high && tokens[(head + high) & mask] !== token) {
       const middle = (low + high) >> 1;
-      const slot = (this.head + middle) & this.mask;
-      const found = this.tokens[slot]!;
-      if (found === token) return this.messages[slot] === null ? -1 : slot;
-      if (found < token) low = middle + 1;
-      else high = middle - 1;
+      if (tokens[(head + middle) & mask]! < token) low = middle + 1;
+      else high = middle;
     }
-    return -1;
+    const slot = (head + high) & mask;
+    invariant(tokens[slot] === token && this.messages[slot] !== null, 'a queue answers each pending publish once');
+    return slot;
   }
 
   /** Compacts the ring, and doubles its size if at least half of it is in use. */
   private makeRoom(): void {
-    const slots = this.live * 2 > this.mask ? Math.max(SLOTS_MIN, (this.mask + 1) * 2) : this.mask + 1;
+    const slots = this.count * 2 > this.mask ? Math.max(SLOTS_MIN, (this.mask + 1) * 2) : this.mask + 1;
     const tokens = new Float64Array(slots);
     const remaining = new Int32Array(slots);
     const takers = new Int32Array(slots);

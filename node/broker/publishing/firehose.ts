@@ -10,128 +10,62 @@
 
 import { withJoinedData } from '../../../proto/amqp10/plain-body.ts';
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
-import { decodeProperties, encodeProperties, type Properties } from '../../../proto/amqp091/properties.ts';
-import { Address } from '../../../proto/entry/address.ts';
-import { type Message, NO_KEYS, plainMessage } from '../../../proto/entry/message.ts';
+import { decodeProperties, encodeProperties } from '../../../proto/amqp091/properties.ts';
+import type { Message } from '../../../proto/entry/message.ts';
 import { isReadable } from '../base/readable-properties.ts';
-import type { Matches } from '../exchange/matches.ts';
-import type { Identity, PublisherSink } from '../front-end/session.ts';
 import type { Router } from '../topology/router.ts';
 import type { TracedMessage, Vhost } from '../topology/vhost.ts';
-import { QueueWriter, type QueueWriterContext } from './queue-writer.ts';
+import { ownPublisher } from './own-publisher.ts';
+import type { PublishLine } from './publish-line.ts';
+import { QueueWriter, type QueueWriterContext, UNHEARD_BLOCKED } from './queue-writer.ts';
 
 export const TRACE_EXCHANGE = 'amq.rabbitmq.trace';
-const SHORT_STRING_BYTES_MAX = 255;
 /** Maximum length of a list in the headers of a copy that must be shortened. */
 const LISTED_MAX = 1000;
 
-/** Names of the properties in the header `properties`, as RabbitMQ writes them. */
-const propertyNames: Readonly<Record<Exclude<keyof Properties, 'headers'>, string>> = {
-  contentType: 'content_type',
-  contentEncoding: 'content_encoding',
-  deliveryMode: 'delivery_mode',
-  priority: 'priority',
-  correlationId: 'correlation_id',
-  replyTo: 'reply_to',
-  expiration: 'expiration',
-  messageId: 'message_id',
-  timestamp: 'timestamp',
-  type: 'type',
-  userId: 'user_id',
-  appId: 'app_id',
-  clusterId: 'cluster_id',
-};
-
-export class Firehose implements PublisherSink {
-  private readonly router: Router;
-  private readonly writer: QueueWriter;
+export class Firehose {
+  private readonly publish: ReturnType<typeof ownPublisher>;
   private readonly nodeName: string;
-  private lastToken = 0;
   private isTracing = false;
 
   constructor(context: QueueWriterContext, router: Router, nodeName: string) {
-    this.router = router;
-    this.writer = new QueueWriter(context, this);
+    this.publish = ownPublisher(new QueueWriter(context, UNHEARD_BLOCKED), router, hasRoom);
     this.nodeName = nodeName;
   }
 
-  /**
-   * Traces a published message.
-   * @param queues names of the queues to which the message was routed
-   */
-  onPublished(
-    identity: Identity,
-    channelNumber: number,
-    vhost: Vhost,
-    message: Message,
-    queues: readonly string[],
-  ): void {
-    const extra: FieldTable = [
-      ...whoseHeaders(identity, channelNumber),
-      ['routed_queues', { t: 'A', v: queues.map(longString) }],
-    ];
-    const key = `publish.${message.address.exchange}`;
-    this.trace(vhost, { type: 'published', key, identity, channelNumber, message, queues }, extra);
-  }
-
-  onDelivered(
-    identity: Identity,
-    channelNumber: number,
-    vhost: Vhost,
-    message: Message,
-    queueName: string,
-    isRedelivered: boolean,
-  ): void {
-    const extra: FieldTable = [
-      ['redelivered', { t: 'I', v: isRedelivered ? 1 : 0 }],
-      ...whoseHeaders(identity, channelNumber),
-    ];
-    const key = `deliver.${queueName}`;
-    this.trace(vhost, { type: 'received', key, identity, channelNumber, message, queues: [queueName] }, extra);
-  }
-
-  onPublishDone(): void {}
-
-  onPublisherFlow(): void {}
-
-  /** Copies for a blocked queue wait. */
-  onBlocked(): void {}
-
-  private trace(vhost: Vhost, traced: TracedMessage, extra: FieldTable): void {
+  /** Traces a publish or a delivery. */
+  trace(vhost: Vhost, event: Omit<TracedMessage, 'key'>, isRedelivered = false): void {
+    const source = event.message.address.exchange;
     // Deliveries of trace copies, and deliveries that a copy causes, are not traced. That would be an endless loop.
-    if (this.isTracing || traced.message.address.exchange === TRACE_EXCHANGE) return;
-    const message = withJoinedData(traced.message);
-    for (const tap of vhost.taps) tap.onMessage({ ...traced, message });
-    if (vhost.definition.isTracing) this.send(vhost, traced.key, message, extra);
-  }
-
-  private send(vhost: Vhost, routingKey: string, message: Message, extra: FieldTable): void {
+    if (this.isTracing || source === TRACE_EXCHANGE) return;
+    const key = event.type === 'published' ? `publish.${source}` : `deliver.${event.queues[0]}`;
+    const traced = { ...event, key, message: withJoinedData(event.message) };
+    for (const tap of vhost.taps) tap.onMessage(traced);
     const exchange = vhost.exchanges.get(TRACE_EXCHANGE);
-    if (exchange === undefined) return;
-    if (Buffer.byteLength(routingKey) > SHORT_STRING_BYTES_MAX) return;
+    if (!vhost.definition.isTracing || exchange === undefined) return;
     this.isTracing = true;
-    const copy = this.copyOf(message, routingKey, extra);
-    const matches: Matches = this.router.route(vhost, exchange, routingKey, NO_KEYS, copy);
-    // Tracing pauses no publisher, so a blocked or stalled queue gets no copy once it has used its share.
-    const lines = matches.queues
-      .map((queue) => this.writer.lineTo(queue))
-      .filter((it) => !(it.state === 'blocked' ? it.share.isUsedUp : it.isPaused && it.isStalled));
-    if (lines.length > 0) this.writer.write(lines, copy, ++this.lastToken);
+    this.publish(vhost, exchange, key, propertiesOf(this.headersOf(traced, isRedelivered)), traced.message.body());
     this.isTracing = false;
   }
 
-  private copyOf(message: Message, routingKey: string, extra: FieldTable): Message {
-    const headers: FieldTable = [
+  private headersOf({ type, identity, channelNumber, message, queues }: TracedMessage, isAgain: boolean): FieldTable {
+    return [
       ['exchange_name', longString(message.address.exchange)],
-      ['routing_keys', { t: 'A', v: [message.address.routingKey, ...message.extraRoutingKeys].map(longString) }],
+      ['routing_keys', list([message.address.routingKey, ...message.extraRoutingKeys])],
       ['properties', { t: 'F', v: propertiesTable(message) }],
       ['node', longString(this.nodeName)],
-      ...extra,
+      ['vhost', longString(identity.vhost)],
+      ['connection', longString(identity.connectionName)],
+      ['channel', integer(channelNumber)],
+      ['user', longString(identity.user)],
+      type === 'published' ? ['routed_queues', list(queues)] : ['redelivered', integer(isAgain ? 1 : 0)],
     ];
-    const properties = propertiesOf(headers);
-    const bytes = Buffer.concat([properties, message.body()]);
-    return plainMessage(new Address(TRACE_EXCHANGE, routingKey), false, -1, bytes, 0, properties.length, bytes.length);
   }
+}
+
+/** A blocked or stalled queue gets copies until it has used its share. */
+function hasRoom({ state, share, isPaused, isStalled }: PublishLine): boolean {
+  return state === 'blocked' ? !share.isUsedUp : !(isPaused && isStalled);
 }
 
 /**
@@ -140,9 +74,8 @@ export class Firehose implements PublisherSink {
  */
 function propertiesOf(headers: FieldTable): Buffer {
   const whole = encodeProperties({ headers });
-  return isReadable(whole)
-    ? whole
-    : encodeProperties({ headers: headers.map(([name, value]) => [name, short(value)]) });
+  if (isReadable(whole)) return whole;
+  return encodeProperties({ headers: headers.map(([name, value]) => [name, short(value)]) });
 }
 
 function short(value: FieldValue): FieldValue {
@@ -150,25 +83,14 @@ function short(value: FieldValue): FieldValue {
   return value.t === 'F' ? { t: 'F', v: value.v.filter(([name]) => name !== 'headers') } : value;
 }
 
-function whoseHeaders(identity: Identity, channelNumber: number): FieldTable {
-  return [
-    ['vhost', longString(identity.vhost)],
-    ['connection', longString(identity.connectionName)],
-    ['channel', { t: 'I', v: channelNumber }],
-    ['user', longString(identity.user)],
-  ];
-}
-
 /** Returns the properties of a message as a table with RabbitMQ's names. */
 export function propertiesTable(message: Message): FieldTable {
-  const properties = decodeProperties(message.bytes, message.propertiesStart, message.propertiesEnd);
-  const table: (readonly [string, FieldValue])[] = [];
-  if (properties.headers !== null) table.push(['headers', { t: 'F', v: properties.headers }]);
-  for (const [key, name] of Object.entries(propertyNames)) {
-    const value = properties[key as keyof typeof propertyNames]; // the record's own keys
+  const { headers, ...others } = decodeProperties(message.bytes, message.propertiesStart, message.propertiesEnd);
+  const table: (readonly [string, FieldValue])[] = headers === null ? [] : [['headers', { t: 'F', v: headers }]];
+  for (const [key, value] of Object.entries(others)) {
     if (value === null) continue;
-    const isNumber = typeof value === 'number' || key === 'timestamp';
-    table.push([name, isNumber ? integer(value) : longString(value)]);
+    const name = key.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+    table.push([name, typeof value === 'number' || key === 'timestamp' ? integer(value) : longString(value)]);
   }
   return table;
 }
@@ -184,4 +106,8 @@ function integer(value: number | string): FieldValue {
 
 function longString(text: string): FieldValue {
   return { t: 'S', v: text };
+}
+
+function list(texts: readonly string[]): FieldValue {
+  return { t: 'A', v: texts.map(longString) };
 }

@@ -10,7 +10,7 @@
  * instance.
  */
 import { type FieldTable, fieldTypeName, findField } from '../../../proto/amqp091/field-table.ts';
-import { decodeHeaders, type Properties, rewriteProperties } from '../../../proto/amqp091/properties.ts';
+import { decodeHeaders, rewriteProperties } from '../../../proto/amqp091/properties.ts';
 import { PropertyScan, scanProperties } from '../../../proto/amqp091/property-scan.ts';
 import type { Address } from '../../../proto/entry/address.ts';
 import { bodyTailOf, contentBytesOf } from '../../../proto/entry/body-layout.ts';
@@ -20,7 +20,8 @@ import type { MessageStamp } from '../front-end/message-stamp.ts';
 import { REPLY_NAME } from '../front-end/reply-to.ts';
 
 const PERSISTENT = 2;
-const IMPERSONATOR = 'impersonator';
+/** Describes the message that is being admitted. */
+const scan = new PropertyScan();
 
 export class MessageValidator {
   /** The address that replaces reply_to. Null unless the channel has a reply consumer. */
@@ -28,14 +29,12 @@ export class MessageValidator {
   private readonly user: string;
   private readonly isImpersonator: boolean;
   private readonly stamp: MessageStamp | null;
-  /** Reused for each message. Created on first use, because many channels never publish. */
-  private scan: PropertyScan | null = null;
 
   /** @param stamp null: no headers are added */
   constructor(user: string, tags: readonly string[], stamp: MessageStamp | null = null) {
     this.user = user;
     this.stamp = stamp;
-    this.isImpersonator = tags.includes(IMPERSONATOR);
+    this.isImpersonator = tags.includes('impersonator');
   }
 
   /**
@@ -65,24 +64,17 @@ export class MessageValidator {
       bodyEnd = bytes.length;
       isFramed = false;
     }
-    this.scan ??= new PropertyScan();
-    const scan = this.scan;
     scanProperties(bytes, propertiesStart, propertiesEnd, scan);
-    let admission = UNCHANGED;
-    if (
-      scan.replyToStart >= 0 ||
-      scan.userIdStart >= 0 ||
-      scan.expirationProblem !== null ||
-      scan.hasCc ||
-      scan.hasBcc
-    ) {
-      const checked = this.check(bytes, scan);
-      if (checked instanceof Refusal) return checked;
-      admission = checked;
-    }
+    const { replyToStart, replyToEnd } = scan;
+    const asksForReply = replyToStart >= 0 && bytes.toString('utf8', replyToStart, replyToEnd) === REPLY_NAME;
+    const problem = this.problemOf(bytes, asksForReply);
+    if (problem !== null) return preconditionFailed(problem);
+    const headers = scan.hasCc || scan.hasBcc ? decodeHeaders(bytes, scan.headersStart, scan.headersEnd) : null;
+    const keys = headers === null ? NO_KEYS : copyKeys(headers);
+    if (keys instanceof Refusal) return keys;
     const message = new Message(
       address,
-      admission.extraRoutingKeys,
+      keys,
       scan.deliveryMode === PERSISTENT,
       scan.priority,
       scan.expirationMs,
@@ -95,8 +87,10 @@ export class MessageValidator {
       bodyBytes,
       isFramed,
     );
-    if (admission.properties === null) return message;
-    return message.with({ properties: rewriteProperties(bytes, propertiesStart, propertiesEnd, admission.properties) });
+    if (!asksForReply && !scan.hasBcc) return message;
+    const visible = scan.hasBcc && { headers: headers!.filter(([name]) => name !== 'BCC') };
+    const changes = { ...visible, ...(asksForReply && { replyTo: this.replyAddress }) };
+    return message.with({ properties: rewriteProperties(bytes, propertiesStart, propertiesEnd, changes) });
   }
 
   /**
@@ -106,17 +100,8 @@ export class MessageValidator {
   admitParts(address: Address, properties: Buffer, body: Buffer, start = 0, end = body.length): Message {
     const bytes = contentBytesOf(properties, body, start, end);
     const at = properties.length;
-    const message = this.admit(
-      address,
-      bytes,
-      0,
-      at,
-      at,
-      bytes.length,
-      bodyTailOf(body, start, end),
-      end - start,
-      false,
-    );
+    const tail = bodyTailOf(body, start, end);
+    const message = this.admit(address, bytes, 0, at, at, bytes.length, tail, end - start, false);
     if (message instanceof Refusal) throw message;
     return message;
   }
@@ -127,47 +112,18 @@ export class MessageValidator {
     return `user_id property set to '${userId}' but authenticated user was '${this.user}'`;
   }
 
-  /** Validates the properties in RabbitMQ's order: reply-to, user id, expiration, CC and BCC. */
-  private check(bytes: Buffer, scan: PropertyScan): Refusal | Admission {
-    let replyTo: string | null = null;
-    if (scan.replyToStart >= 0 && bytes.toString('utf8', scan.replyToStart, scan.replyToEnd) === REPLY_NAME) {
-      if (this.replyAddress === null) return preconditionFailed('fast reply consumer does not exist');
-      replyTo = this.replyAddress;
-    }
-    if (scan.userIdStart >= 0) {
-      const problem = this.userIdProblem(bytes.toString('utf8', scan.userIdStart, scan.userIdEnd));
-      if (problem !== null) return preconditionFailed(problem);
-    }
-    if (scan.expirationProblem !== null) {
-      const text = bytes.toString('utf8', scan.expirationStart, scan.expirationEnd);
-      return preconditionFailed(`invalid expiration '${text}': ${scan.expirationProblem}`);
-    }
-    const hasCopies = scan.hasCc || scan.hasBcc;
-    const headers = hasCopies ? decodeHeaders(bytes, scan.headersStart, scan.headersEnd) : [];
-    const keys = copyKeys(headers);
-    if (keys instanceof Refusal) return keys;
-    if (!hasCopies) return replyTo === null ? UNCHANGED : changed({ replyTo }, NO_KEYS);
-    if (!scan.hasBcc) return changed(replyTo === null ? null : { replyTo }, keys);
-    const visible = { headers: headers.filter(([name]) => name !== 'BCC') };
-    return changed(replyTo === null ? visible : { ...visible, replyTo }, keys);
+  /** Validates the properties in RabbitMQ's order: reply-to, user id, expiration. CC and BCC follow. */
+  private problemOf(bytes: Buffer, asksForReply: boolean): string | null {
+    if (asksForReply && this.replyAddress === null) return 'fast reply consumer does not exist';
+    const { userIdStart, userIdEnd, expirationStart, expirationEnd, expirationProblem } = scan;
+    const problem = userIdStart < 0 ? null : this.userIdProblem(bytes.toString('utf8', userIdStart, userIdEnd));
+    if (problem !== null || expirationProblem === null) return problem;
+    return `invalid expiration '${bytes.toString('utf8', expirationStart, expirationEnd)}': ${expirationProblem}`;
   }
-}
-
-interface Admission {
-  /** The changed properties, or null if the encoded properties stay as they are. */
-  readonly properties: Partial<Properties> | null;
-  readonly extraRoutingKeys: readonly string[];
-}
-
-const UNCHANGED: Admission = { properties: null, extraRoutingKeys: NO_KEYS };
-
-function changed(properties: Partial<Properties> | null, extraRoutingKeys: readonly string[]): Admission {
-  return { properties, extraRoutingKeys };
 }
 
 /** Returns the routing keys in CC and BCC. Values that are not strings are ignored, as in RabbitMQ. */
 function copyKeys(headers: FieldTable): readonly string[] | Refusal {
-  if (headers.length === 0) return NO_KEYS;
   const keys: string[] = [];
   for (const name of ['CC', 'BCC']) {
     const value = findField(headers, name);

@@ -45,43 +45,38 @@ export interface PublisherContext extends QueueWriterContext {
   readonly meters: BrokerMeters;
 }
 
+type Client = { readonly identity: Identity; readonly watch: ClientWatch };
+
 class PublisherRoute implements Route {
   generation: number;
   readonly address: Address;
   readonly vhost: Vhost;
   readonly exchange: Exchange;
-  /** Empty when `isPerMessage`. */
-  lines: readonly PublishLine[];
-  isPerMessage: boolean;
   readonly topic: string | null;
+  /** Null if each message is routed by itself. */
+  lines: readonly PublishLine[] | null = null;
 
-  constructor(
-    generation: number,
-    address: Address,
-    vhost: Vhost,
-    exchange: Exchange,
-    lines: readonly PublishLine[],
-    isPerMessage: boolean,
-    topic: string | null,
-  ) {
+  constructor(generation: number, address: Address, vhost: Vhost, exchange: Exchange, topic: string | null) {
     this.generation = generation;
     this.address = address;
     this.vhost = vhost;
     this.exchange = exchange;
-    this.lines = lines;
-    this.isPerMessage = isPerMessage;
     this.topic = topic;
   }
 
+  /** Returns null if the message must be routed by itself. */
+  linesFor(message: Message): readonly PublishLine[] | null {
+    return message.extraRoutingKeys.length > 0 ? null : this.lines;
+  }
+
   get queueCount(): number {
-    return this.lines.length;
+    return this.lines?.length ?? 0;
   }
 
   /** Makes the route stale, and frees its lines. A message that still uses it is routed again. */
   clear(): boolean {
     this.generation = -1;
-    this.lines = [];
-    this.isPerMessage = true;
+    this.lines = null;
     return false;
   }
 }
@@ -96,13 +91,7 @@ export class BrokerPublisher implements Publisher {
   private readonly writer: QueueWriter;
   private readonly watch: ClientWatch;
 
-  constructor(
-    context: PublisherContext,
-    identity: Identity,
-    channelNumber: number,
-    sink: PublisherSink,
-    watch: ClientWatch,
-  ) {
+  constructor(context: PublisherContext, { identity, watch }: Client, channelNumber: number, sink: PublisherSink) {
     this.context = context;
     this.identity = identity;
     this.meters = context.meters.ofProtocol(identity.protocol);
@@ -121,17 +110,14 @@ export class BrokerPublisher implements Publisher {
     return this.findRoute(exchangeName, routingKey, topic, false);
   }
 
-  private findRoute(
-    exchangeName: string,
-    routingKey: string,
-    topic: string | null,
-    isChecked: boolean,
-  ): Route | Refusal {
+  private findRoute(name: string, routingKey: string, topic: string | null, isChecked: boolean): Route | Refusal {
     const { topology, router, caches } = this.context;
     const vhost = topology.vhosts.get(this.identity.vhost);
-    const exchange = vhost?.exchanges.get(exchangeName);
-    if (vhost === undefined || exchange === undefined) return notFound('exchange', exchangeName, this.identity.vhost);
-    if (exchange.definition.isInternal) return internalExchange(exchangeName, vhost.name);
+    const exchange = vhost?.exchanges.get(name);
+    if (vhost === undefined || exchange === undefined) return notFound('exchange', name, this.identity.vhost);
+    if (exchange.definition.isInternal) {
+      return new Refusal('access-refused', `cannot publish to internal ${resourceText('exchange', name, vhost.name)}`);
+    }
     if (isChecked) {
       // Callers take a refusal of `routeAgain` for a deleted exchange. With an unknown type, their publish is rejected.
       const refusal = unknownTypeRefusal(exchange) ?? topicRefusal(this.identity, 'write', exchange, routingKey);
@@ -142,10 +128,9 @@ export class BrokerPublisher implements Publisher {
     const isPerMessage = matches.isPerMessage || vhost.isTraced;
     const lines = isPerMessage ? [] : matches.queues.map((queue) => this.writer.lineTo(queue));
     // Topics with the same key must not share an Address, because its identity tells the publisher the route.
-    const address = topic?.includes('.')
-      ? new Address(exchangeName, routingKey)
-      : addressOf(lines, exchangeName, routingKey);
-    const route = new PublisherRoute(topology.generation, address, vhost, exchange, lines, isPerMessage, topic);
+    const address = topic?.includes('.') ? new Address(name, routingKey) : addressOf(lines, name, routingKey);
+    const route = new PublisherRoute(topology.generation, address, vhost, exchange, topic);
+    if (!isPerMessage) route.lines = lines;
     if (lines.length > SMALL_ROUTE_QUEUES_MAX) caches.keep(route, ROUTE_BYTES_PER_QUEUE * lines.length);
     return route;
   }
@@ -171,8 +156,8 @@ export class BrokerPublisher implements Publisher {
     }
     const counters = route.exchange.counters;
     counters.publishIn++;
-    if (route.isPerMessage || message.extraRoutingKeys.length > 0) return this.publishByMessage(route, message, token);
-    const lines = route.lines;
+    const lines = route.linesFor(message);
+    if (lines === null) return this.publishByMessage(route, message, token);
     if (lines.length > 1) message.retain();
     counters.publishOut += lines.length;
     this.meters.onPublish(this.identity.vhost, message, lines.length);
@@ -181,8 +166,7 @@ export class BrokerPublisher implements Publisher {
 
   wouldRoute(route: Route, message: Message | null): boolean {
     invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
-    if (message === null) return route.isPerMessage || route.lines.length > 0;
-    if (!route.isPerMessage && message.extraRoutingKeys.length === 0) return route.lines.length > 0;
+    if (message === null || route.linesFor(message) !== null) return route.lines?.length !== 0;
     const matches = this.walk(route, message);
     return matches.fault !== null || matches.queues.length + matches.replies.length > matches.copyCount;
   }
@@ -191,16 +175,16 @@ export class BrokerPublisher implements Publisher {
     invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
     const { peerAlarms } = this.context;
     if (!peerAlarms.isAny) return null;
-    const isPerMessage = route.isPerMessage || message.extraRoutingKeys.length > 0;
-    const queues = isPerMessage ? this.walk(route, message).queues : route.lines.map((it) => it.destination);
+    const queues = route.linesFor(message)?.map((it) => it.destination) ?? this.walk(route, message).queues;
     const blocked = queues.find((queue) => !queue.isBestEffort && peerAlarms.reasonFor(queue, true) !== null);
     return peerAlarms.reasonFor(blocked ?? null, true);
   }
 
   mayStore(route: Route, message: Message): boolean {
     invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
-    if (route.isPerMessage || message.extraRoutingKeys.length > 0 || !this.isCurrent(route)) return true;
-    for (const { destination } of route.lines) {
+    const lines = route.linesFor(message);
+    if (lines === null || !this.isCurrent(route)) return true;
+    for (const { destination } of lines) {
       const { isDurable, type } = destination.queue.definition;
       if (isDurable && (message.isPersistent || type !== 'classic')) return true;
     }
@@ -255,8 +239,9 @@ export class BrokerPublisher implements Publisher {
   }
 
   private trace(vhost: Vhost, message: Message, lines: readonly PublishLine[]): void {
-    const names = lines.map((line) => line.destination.queue.definition.name);
-    this.context.firehose.onPublished(this.identity, this.channelNumber, vhost, message, names);
+    const { identity, channelNumber } = this;
+    const queues = lines.map((line) => line.destination.queue.definition.name);
+    this.context.firehose.trace(vhost, { type: 'published', identity, channelNumber, message, queues });
   }
 
   private walk(route: PublisherRoute, message: Message): Matches {
@@ -276,8 +261,4 @@ function addressOf(lines: readonly PublishLine[], exchange: string, routingKey: 
   const address = new Address(exchange, routingKey);
   if (only !== null) only.lastAddress = address;
   return address;
-}
-
-function internalExchange(name: string, vhost: string): Refusal {
-  return new Refusal('access-refused', `cannot publish to internal ${resourceText('exchange', name, vhost)}`);
 }

@@ -48,6 +48,11 @@ const LINE_BYTES = 350;
 const WRITER_BYTES = 2 * 1024;
 const CONNECTION_BYTES = 16 * 1024;
 
+/** The sink of a writer whose results nobody needs. */
+export const UNHEARD: PublisherSink = { onPublishDone() {}, onPublisherFlow() {} };
+/** The same, for messages that wait while the alarm of another node blocks their queue. */
+export const UNHEARD_BLOCKED: PublisherSink = { ...UNHEARD, onBlocked() {} };
+
 export interface QueueWriterContext extends GateContext {
   readonly store: Pick<MessageStore, 'hurry'>;
   readonly peerAlarms: PeerAlarms;
@@ -63,7 +68,7 @@ export class QueueWriter implements LineOwner, Flushable, DeadlineItem, PeerAlar
   deadlineAtMs = 0;
   readonly role: LineOwner['role'];
   sink: PublisherSink;
-  readonly tracker = new ConfirmTracker();
+  tracker = new ConfirmTracker();
   readonly memory: WaitingMemory;
   isClosed = false;
   isSentAway = false;
@@ -126,7 +131,7 @@ export class QueueWriter implements LineOwner, Flushable, DeadlineItem, PeerAlar
       if (!line.isListed) this.lines.delete(id);
     }
     this.pausedBy = null;
-    this.tracker.shrink();
+    if (this.tracker.count === 0) this.tracker = new ConfirmTracker(); // frees its ring
     return this.lines.size > 0;
   }
 
@@ -143,7 +148,7 @@ export class QueueWriter implements LineOwner, Flushable, DeadlineItem, PeerAlar
       if (outcome === PublishOutcome.pending) {
         // Expect one extra answer, given after the loop, so that the token can't complete during the loop.
         if (isPending) this.tracker.expect(token);
-        else this.tracker.open(token, message, 2, lines.length);
+        else this.tracker.open(token, message, lines.length);
         isPending = true;
         this.pendingLines?.add(line);
       } else if (outcome === PublishOutcome.rejected) isRejected = true;
@@ -339,10 +344,6 @@ export class QueueWriter implements LineOwner, Flushable, DeadlineItem, PeerAlar
     this.updateFlow();
   }
 
-  get hasPending(): boolean {
-    return this.tracker.count > 0;
-  }
-
   resume(): void {
     this.counts.paused--;
     this.updateFlow();
@@ -383,17 +384,14 @@ export class QueueWriter implements LineOwner, Flushable, DeadlineItem, PeerAlar
   }
 }
 
-function bestEffortInputOf(
-  context: QueueWriterContext,
-  destination: QueueDestination,
-): { write(message: Message): void } {
-  const writer = new QueueWriter(context, { onPublishDone() {}, onPublisherFlow() {}, onBlocked() {} }, 'best-effort');
+function bestEffortInputOf(context: QueueWriterContext, destination: QueueDestination) {
+  const writer = new QueueWriter(context, UNHEARD_BLOCKED, 'best-effort');
   const lines = [writer.lineTo(destination)];
   let lastToken = 0;
-  return { write: (message) => void writer.write(lines, message, ++lastToken) };
+  return { write: (message: Message) => void writer.write(lines, message, ++lastToken) };
 }
 
 /** Replaces the sink after a close, so that waiting messages do not keep a connection in memory. */
 function closedSink({ ignoresResults = false, isTransactional = false }: PublisherSink): PublisherSink {
-  return { ignoresResults, isTransactional, onPublishDone() {}, onPublisherFlow() {} };
+  return { ...UNHEARD, ignoresResults, isTransactional };
 }

@@ -14,8 +14,8 @@ import { AddressCache } from '../../../proto/entry/address-cache.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { Refusal } from '../base/refusal.ts';
 import type { QueueDestination } from '../exchange/binding.ts';
-import { type PublisherSink, PublishResult } from '../front-end/session.ts';
-import { QueueWriter, type QueueWriterContext } from './queue-writer.ts';
+import { PublishResult } from '../front-end/session.ts';
+import { QueueWriter, type QueueWriterContext, UNHEARD } from './queue-writer.ts';
 
 const BATCH_MESSAGES = 500;
 const BATCH_BYTES = 4 * 1024 * 1024;
@@ -36,11 +36,8 @@ export async function republish(
   if (positions.isEmpty) return 0;
   const answers = new Map<number, (isAccepted: boolean) => void>();
   // Back-pressure is ignored, because only one small batch is pending at a time.
-  const sink: PublisherSink = {
-    onPublishDone: (token, isAccepted) => answers.get(token)!(isAccepted),
-    onPublisherFlow() {},
-  };
-  const writer = new QueueWriter(context, sink, 'dead-letters');
+  const onPublishDone = (token: number, isAccepted: boolean): void => answers.get(token)!(isAccepted);
+  const writer = new QueueWriter(context, { ...UNHEARD, onPublishDone }, 'dead-letters');
   const addresses = new AddressCache();
   const last = positions.last(positions.rangeCount - 1);
   let count = 0;

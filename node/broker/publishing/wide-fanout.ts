@@ -11,11 +11,11 @@
  * Lines whose queues return after a broken link or a failover take turns in the same way. Thousands of queues would
  * otherwise get large copies in one step, which breaks the next link.
  */
-import type { Clock } from '../../../proto/base/clock.ts';
 import { RingQueue } from '../../../proto/base/ring-queue.ts';
-import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
+import { type Flushable, TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
+import type { DeadlineItem } from '../base/deadlines.ts';
+import type { GateContext } from '../proxy/publish-gate.ts';
 import type { PublishLine } from './publish-line.ts';
 
 /** A message with more queues than this, or with larger copies in all, is spread. */
@@ -67,17 +67,12 @@ export class WideFanout implements Flushable, DeadlineItem {
   isDirty = false;
   deadlineIndex = -1;
   deadlineAtMs = 0;
-  private readonly clock: Clock;
-  private readonly turn: TurnQueue;
-  private readonly deadlines: Deadlines;
+  private readonly context: GateContext;
   private readonly publishers = new RingQueue<Turns>();
   private unanswered: Unanswered[] = [];
-  private unansweredBytes = 0;
 
-  constructor(clock: Clock, turn: TurnQueue, deadlines: Deadlines) {
-    this.clock = clock;
-    this.turn = turn;
-    this.deadlines = deadlines;
+  constructor(context: GateContext) {
+    this.context = context;
   }
 
   get isIdle(): boolean {
@@ -92,25 +87,26 @@ export class WideFanout implements Flushable, DeadlineItem {
     if (turns.isListed) return;
     turns.isListed = true;
     this.publishers.push(turns);
-    this.turn.markDirty(this);
+    this.context.turn.markDirty(this);
   }
 
   advance(): void {
-    this.turn.markDirty(this);
+    this.context.turn.markDirty(this);
   }
 
   flush(): void {
-    const nowMs = this.clock.monotonicMs();
-    this.forgetAnswered(nowMs);
-    const isFull = this.unansweredBytes >= UNANSWERED_BYTES_MAX;
+    const { clock, turn, deadlines } = this.context;
+    const nowMs = clock.monotonicMs();
+    this.unanswered = this.unanswered.filter((it) => isCounted(it, nowMs));
+    const isFull = this.unanswered.reduce((sum, { bytes }) => sum + bytes, 0) >= UNANSWERED_BYTES_MAX;
     let done = 0;
     for (let left = isFull ? 0 : this.publishers.length; left > 0 && done < TURN_BYTES; left--) {
       done += this.giveSlice(TURN_BYTES - done, nowMs);
     }
     if (this.isIdle) {
-      if (this.unanswered.length > 0) this.deadlines.set(this, nowMs + UNANSWERED_MS_MAX);
-    } else if (done > 0) this.turn.markDirty(this);
-    else this.deadlines.set(this, nowMs + CHECK_MS);
+      if (this.unanswered.length > 0) deadlines.set(this, nowMs + UNANSWERED_MS_MAX);
+    } else if (done > 0) turn.markDirty(this);
+    else deadlines.set(this, nowMs + CHECK_MS);
   }
 
   /** Serves the next publisher. Returns the work that was done. */
@@ -124,9 +120,7 @@ export class WideFanout implements Flushable, DeadlineItem {
       turns.bytes -= bytes;
       done += BATCH_BYTES + bytes;
       line.flush();
-      if (line.outstanding === 0) continue;
-      this.unanswered.push({ line, bytes: BATCH_BYTES + bytes, sinceMs: nowMs });
-      this.unansweredBytes += BATCH_BYTES + bytes;
+      if (line.outstanding > 0) this.unanswered.push({ line, bytes: BATCH_BYTES + bytes, sinceMs: nowMs });
     }
     turns.isListed = turns.lines.length > 0;
     if (turns.isListed) this.publishers.push(turns);
@@ -134,12 +128,8 @@ export class WideFanout implements Flushable, DeadlineItem {
     turns.onSliceGiven();
     return done;
   }
+}
 
-  private forgetAnswered(nowMs: number): void {
-    this.unanswered = this.unanswered.filter(
-      ({ line, sinceMs }) =>
-        line.outstanding > 0 && line.destination.queue.waitsForNodes !== true && nowMs - sinceMs < UNANSWERED_MS_MAX,
-    );
-    this.unansweredBytes = this.unanswered.reduce((sum, { bytes }) => sum + bytes, 0);
-  }
+function isCounted({ line, sinceMs }: Unanswered, nowMs: number): boolean {
+  return line.outstanding > 0 && line.destination.queue.waitsForNodes !== true && nowMs - sinceMs < UNANSWERED_MS_MAX;
 }

@@ -9,8 +9,7 @@
  *
  * Source: replication rule 60.
  */
-import type { Clock } from '../../../proto/base/clock.ts';
-import type { Deadlines } from '../base/deadlines.ts';
+import type { GateContext } from '../proxy/publish-gate.ts';
 import type { QueueClient } from '../proxy/queue-client.ts';
 import type { WideFanout } from './wide-fanout.ts';
 
@@ -26,7 +25,7 @@ const FAN_OUT_MS_MAX = 10_000;
 const CHECK_MS = 5;
 
 export interface PausedPublisher {
-  readonly hasPending: boolean;
+  readonly tracker: { readonly count: number };
   resume(): void;
 }
 
@@ -37,14 +36,12 @@ export class WindDown {
   closeCount = 0;
   /** True from the start of `run` until the connections are closed. */
   isClosing = false;
-  private readonly clock: Clock;
-  private readonly deadlines: Deadlines;
+  private readonly context: GateContext;
   private readonly wideFanout: WideFanout;
   private readonly queues: () => readonly QueueClient[];
 
-  constructor(clock: Clock, deadlines: Deadlines, wideFanout: WideFanout, queues: () => readonly QueueClient[]) {
-    this.clock = clock;
-    this.deadlines = deadlines;
+  constructor(context: GateContext, wideFanout: WideFanout, queues: () => readonly QueueClient[]) {
+    this.context = context;
     this.wideFanout = wideFanout;
     this.queues = queues;
   }
@@ -62,7 +59,8 @@ export class WindDown {
     if (isCommitting) {
       const publishers = this.publishers ?? new Set();
       this.publishers = publishers;
-      if (await this.barrier()) await this.until(COMMIT_MS_MAX, () => ![...publishers].some((one) => one.hasPending));
+      if (await this.barrier())
+        await this.until(COMMIT_MS_MAX, () => [...publishers].every((it) => it.tracker.count === 0));
     }
     this.closeCount++;
     await close();
@@ -90,15 +88,15 @@ export class WindDown {
 
   /** Resolves with false at the time limit. */
   private until(limitMs: number, isDone: () => boolean): Promise<boolean> {
-    const endMs = this.clock.monotonicMs() + limitMs;
+    const endMs = this.context.clock.monotonicMs() + limitMs;
     return new Promise((resolve) => {
       const advance = (nowMs: number): void => {
         if (isDone()) resolve(true);
         else if (nowMs >= endMs) resolve(false);
-        else this.deadlines.set(check, nowMs + CHECK_MS);
+        else this.context.deadlines.set(check, nowMs + CHECK_MS);
       };
       const check = { deadlineIndex: -1, deadlineAtMs: Number.POSITIVE_INFINITY, advance };
-      advance(this.clock.monotonicMs());
+      advance(this.context.clock.monotonicMs());
     });
   }
 }

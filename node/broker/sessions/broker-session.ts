@@ -166,7 +166,7 @@ export class BrokerSession implements Session {
   }
 
   createPublisher(sink: PublisherSink, channelNumber: number): Publisher {
-    return new BrokerPublisher(this.context, this.identity, channelNumber, sink, this.watch);
+    return new BrokerPublisher(this.context, this, channelNumber, sink);
   }
 
   get caches(): CacheBudget {
@@ -186,7 +186,8 @@ export class BrokerSession implements Session {
   }
 
   traceDelivery(channelNumber: number, queueName: string, message: Message, isRedelivered: boolean): void {
-    this.context.firehose.onDelivered(this.identity, channelNumber, this.vhost, message, queueName, isRedelivered);
+    const event = { type: 'received', identity: this.identity, channelNumber, message, queues: [queueName] } as const;
+    this.context.firehose.trace(this.vhost, event, isRedelivered);
   }
 
   createReplyConsumer(consumer: ConsumerSink, holder: number): ReplyConsumer {

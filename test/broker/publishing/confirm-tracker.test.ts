@@ -23,7 +23,9 @@ test('the tracker counts answers per token as a map would, whatever their order'
     let token = 0;
     for (const [answers, gap, answersNow] of steps) {
       token += gap;
-      tracker.open(token, content, answers);
+      tracker.open(token, content);
+      for (let i = 1; i < answers; i++) tracker.expect(token);
+      tracker.answer(token, false); // the writer's own
       model.set(token, answers);
       for (let i = 0; i < answersNow % 4; i++) {
         const tokens = [...model.keys()];
@@ -47,10 +49,10 @@ test('the tracker counts answers per token as a map would, whatever their order'
 
 test('an unanswered token does not prevent the tracking of later ones', () => {
   const tracker = new ConfirmTracker();
-  tracker.open(1, content, 1);
+  tracker.open(1, content);
   for (let token = 2; token < 100_000; token++) {
-    tracker.open(token, content, 1);
-    assert.ok(tracker.answer(token, false));
+    tracker.open(token, content);
+    assert.deepEqual([tracker.answer(token, false), tracker.answer(token, false)], [false, true]);
     tracker.close(token);
   }
   assert.deepEqual([tracker.count, has(tracker, 1), has(tracker, 99_999)], [1, true, false]);
@@ -58,12 +60,12 @@ test('an unanswered token does not prevent the tracking of later ones', () => {
 
 test('an answer for a token that is not pending is a bug', () => {
   const tracker = new ConfirmTracker();
-  tracker.open(5, content, 1);
+  tracker.open(5, content);
   assert.throws(() => tracker.answer(4, false), /answers each pending publish once/);
   tracker.answer(5, true);
   assert.equal(tracker.close(5), false);
   assert.throws(() => tracker.answer(5, false), /answers each pending publish once/);
-  assert.throws(() => tracker.open(5, content, 1), /tokens of a publisher rise/);
+  assert.throws(() => tracker.open(5, content), /tokens of a publisher rise/);
 });
 
 test('the tracker learns the number of unconfirmed messages at which a publisher waits', () => {
@@ -73,7 +75,7 @@ test('the tracker learns the number of unconfirmed messages at which a publisher
   const publish = (count: number): number[] => {
     const waits: number[] = [];
     for (let i = 1; i <= count; i++) {
-      tracker.open(++token, content, 1);
+      tracker.open(++token, content);
       if (tracker.isAtMost) waits.push(i);
     }
     return waits;
