@@ -71,7 +71,7 @@ test('a queue that refuses duplicates', async (context) => {
     await holds('tx', 'ba', 2);
   });
 
-  await context.test('MQTT, STOMP and HTTP get their usual answers, and AMQP 1.0 gets rejected', async () => {
+  await context.test('MQTT, STOMP, HTTP and AMQP 1.0 get their usual answers', async () => {
     await channel.assertQueue('all', ON);
     await channel.bindQueue('all', 'amq.topic', 'all');
     await offer(channel, '', 'all', 'a');
@@ -96,7 +96,7 @@ test('a queue that refuses duplicates', async (context) => {
     const sender = connection.open_sender('/queues/all');
     await once(sender, 'sendable');
     sender.send({ body: 'amqp10', message_annotations: { [HEADER]: 'a' } });
-    await once(sender, 'rejected');
+    await once(sender, 'accepted');
     connection.close();
     await once(connection, 'connection_close');
     await holds('all', 'a', 6);

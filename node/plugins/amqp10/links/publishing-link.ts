@@ -13,7 +13,6 @@ import { Amqp10Error } from '../../../../proto/amqp10/errors.ts';
 import type { ValueReader } from '../../../../proto/amqp10/value-reader.ts';
 import { Descriptor } from '../../../../proto/amqp10/values.ts';
 import { resourceText } from '../../../../proto/base/resource-text.ts';
-import { IfDuplicate } from '../../../../proto/entry/message.ts';
 import { Undecided } from '../../../access/access.ts';
 import type { PeerBlock } from '../../../broker/alarms/peer-alarms.ts';
 import { Refusal } from '../../../broker/base/refusal.ts';
@@ -189,7 +188,6 @@ export class PublishingLink extends IncomingLink implements PublisherSink {
     const refusal = publisher.extraKeysRefusal(route, incoming.extraRoutingKeys);
     const message = refusal ?? incoming.toMessage(route.address, validator);
     if (message instanceof Refusal) throw message;
-    message.ifDuplicate = IfDuplicate.refuse;
     counters.publish++;
     if (deliveryId !== SETTLED) counters.publishToConfirm++;
     const result = publisher.publish(route, message, unconfirmed.lastTag + 1);
