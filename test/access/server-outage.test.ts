@@ -3,13 +3,13 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { describe, type TestContext, test } from 'node:test';
 import { connect } from 'amqplib';
+import mqtt from 'mqtt';
 import rhea from 'rhea';
 import { silentLog } from '../../node/logging/log.ts';
 import { CONNECTIONS_MAX } from '../../node/network/http-client.ts';
 import { Code } from '../../proto/stream/frames.ts';
 import { basic, HttpPublisher, pathOf } from '../plugins/http-publish/support/client.ts';
 import { startApiNode } from '../plugins/management/support/api.ts';
-import { RawMqttClient } from '../plugins/mqtt/support/client.ts';
 import { RawStreamClient } from '../plugins/stream/raw-client.ts';
 import { sendPlain, start, tune } from '../support/raw-client/connect.ts';
 import { RawConnection } from '../support/raw-client/connection.ts';
@@ -62,11 +62,10 @@ describe('running clients continue, and new ones are told to try again', { concu
   }
 });
 
-test('each protocol reports an unchecked login or vhost as temporary', async (t) => {
+test('the other protocols report an unchecked login or vhost as temporary', async (t) => {
   const { server } = await startServer(t);
   const { node, api } = await startApiNode(t, {
     httpPublish: true,
-    mqtt: true,
     stomp: true,
     stream: true,
     config: server.settings(),
@@ -74,7 +73,6 @@ test('each protocol reports an unchecked login or vhost as temporary', async (t)
   for (const path of ['/user', '/vhost']) {
     server.answer = (question) => (question.includes(path) ? '500 ' : ALLOW);
     await assert.rejects(openRaw(t, node.ports.amqp!), /320.*the login server does not answer/s);
-    await assert.rejects(RawMqttClient.connect(node.ports.mqtt!, { protocolVersion: 5 }), /"reasonCode":136/);
     await assert.rejects(RawStompClient.connect(node.ports.stomp!), /resource_error/);
     const published = await new HttpPublisher(node.ports.httpPublish!).post(pathOf('', 'q'), '');
     assert.deepEqual([published.status, (await api.request('GET', '/api/vhosts')).status], [503, 503]);
@@ -102,6 +100,19 @@ describe('a login that cannot be checked', { concurrency: true }, () => {
       connection.close();
       await once(connection, 'connection_close');
     });
+
+    for (const path of ['/user', '/vhost']) {
+      test(`is repeated by MQTT.js if the server ${name} at ${path}`, { timeout: WAIT_MS_MAX }, async (t) => {
+        const { server } = await startServer(t);
+        const config = { ...server.settings(), 'mqtt.login_timeout': 1500, 'auth_http.request_timeout': 2000 };
+        const { node } = await startApiNode(t, { mqtt: true, config });
+        server.answer = (question) => (question.includes(path) ? answer : ALLOW);
+        const client = mqtt.connect(`mqtt://127.0.0.1:${node.ports.mqtt}`, ANNA);
+        t.after(() => client.endAsync(true));
+        client.once('close', () => (server.answer = () => ALLOW));
+        await new Promise((resolve, reject) => client.once('connect', resolve).once('error', reject));
+      });
+    }
   }
 
   for (const path of ['/user', '/vhost']) {

@@ -71,12 +71,12 @@ export async function expectClientsToSurvive(t: TestContext, outage: Outage): Pr
   await publish(idle, 'idle');
   assert.equal((await api.request('GET', '/api/queues/%2F/new')).status, 404);
   const newDevice = await RawMqttClient.open(node.ports.mqtt!);
-  const [, connack, whoami] = await Promise.all([
+  const [, , whoami] = await Promise.all([
     assert.rejects(connectAmqp(), /Expected ConnectionOpenOk/),
-    newDevice.login(mqttLogin),
+    assert.rejects(newDevice.login(mqttLogin), /closed/),
     api.as(ANNA.username, ANNA.password).request('GET', '/api/whoami'),
   ]);
-  assert.deepEqual([connack.returnCode, whoami.status], [3, 503]);
+  assert.equal(whoami.status, 503);
   await eventually({ up: '0', isWarned: true }, reported);
 
   await outage.end();

@@ -22,7 +22,7 @@ import {
   type PublishView,
   packetName,
 } from '../../../../proto/mqtt/packets.ts';
-import { whenDecided } from '../../../access/access.ts';
+import { UNANSWERED_TEXT, whenDecided } from '../../../access/access.ts';
 import { Refusal } from '../../../broker/base/refusal.ts';
 import type { Identity } from '../../../broker/front-end/session.ts';
 import { type ClientSocket, connectionName } from '../../../network/client-socket.ts';
@@ -196,6 +196,11 @@ export class MqttConnection extends ProtocolConnection implements PacketSink, Ne
     const isRunning = this.state === 'running';
     const error = isRunning ? expectedError(cause) : expectedError(cause, ReasonCode.serverUnavailable);
     if (this.isEnded) return;
+    // MQTT.js gives up after any refusal in CONNACK, but connects again after a lost socket.
+    if (!isRunning && error.message === UNANSWERED_TEXT) {
+      this.drop(error.message);
+      return;
+    }
     const { reasonCode } = error;
     if (cause instanceof LoginRefused) this.warn(cause.message);
     else if (!(error instanceof MissingExchange))
@@ -218,8 +223,7 @@ export class MqttConnection extends ProtocolConnection implements PacketSink, Ne
   }
 
   protected onLoginTimeout(): void {
-    if (this.state === 'new') this.drop('handshake timed out');
-    else this.fail(new MqttError(ReasonCode.serverUnavailable, 'handshake timed out'));
+    this.drop('handshake timed out');
   }
 
   protected onSilence(): void {
