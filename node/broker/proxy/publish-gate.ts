@@ -235,11 +235,10 @@ export class PublishGate implements DeadlineItem, Flushable {
     this.waitedBelow = Number.POSITIVE_INFINITY;
   }
 
-  /** Called when a leader has confirmed that it serves the queue. */
+  /** Called when a leader has confirmed that it serves the queue. The lines wait for the next `flush`. */
   resume({ requests }: QueuePath): void {
     this.isLeaderFull = false; // a full leader reports that again
     this.publishes.repeat(requests);
-    this.flush();
   }
 
   /** The next check looks for its publishes, so that thousands of clients that close together cause only one search. */

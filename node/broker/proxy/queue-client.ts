@@ -482,7 +482,8 @@ export class QueueClient implements LiveQueue, GateOwner {
 
   /**
    * Repeats what the leader may not know: first publishes, then holders, then settles. Even large messages stay in the
-   * current path, so that the `resumed` of RemotePeer cannot overtake the holders.
+   * current path, so that the `resumed` of RemotePeer cannot overtake the holders. The waiting lines come last, because
+   * a large message of theirs changes the path.
    */
   private begin(carrier: Carrier): void {
     this.isLeaderConfirmed = true;
@@ -493,6 +494,7 @@ export class QueueClient implements LiveQueue, GateOwner {
     if (this.definition.replication !== null) {
       carrier.pathOf(this.id).requests.onQuestion(0, this.id, QueueQuestion.resumed, 0);
     }
+    this.gate.flush();
     this.runParked();
   }
 

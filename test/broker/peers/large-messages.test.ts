@@ -1,6 +1,6 @@
 /** Large messages between clients of B and queues of A, and the messages of other queues on the same link. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { mock, test } from 'node:test';
 import fc from 'fast-check';
 import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
@@ -107,4 +107,18 @@ test('each queue delivers messages of all sizes once and in order, whenever the 
     assert.equal(publisher.confirmed.length, published.flat().length);
   });
   await fc.assert(property, { numRuns: 40, seed: 38 });
+});
+
+test('a large publish that has waited for a new link does not cost its queue a consumer', async () => {
+  const two = await setUp();
+  const client = new Client(two.b);
+  client.subscribe();
+  two.settle();
+  client.publish('unanswered');
+  two.cut();
+  client.publish(LARGE);
+  const release = mock.method(new Client(two.a).queue(), 'release');
+  two.connect();
+  two.settle();
+  assert.deepEqual([client.bodies.length, release.mock.callCount()], [2, 0]);
 });
