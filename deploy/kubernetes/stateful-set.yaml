@@ -53,9 +53,7 @@ spec:
       containers:
         - name: warren
           image: warren:0.15.0
-          # Of the image's entry point, a pod needs only the choice of the allocator. sh would drop variables such as `a.b`.
-          command: [bash, -c, '. /usr/lib/warren/allocator.sh; exec "$0" "$@"',
-            warren, --data-dir, /var/lib/warren, --config, /etc/warren/warren.conf]
+          command: [warren, --data-dir, /var/lib/warren, --config, /etc/warren/warren.conf]
           env:
             # The cookie is not mounted as a file: fsGroup would make it group-readable, which Warren refuses.
             - name: RABBITMQ_ERLANG_COOKIE

@@ -24,8 +24,8 @@ test('the default values give the plain manifests', () => {
 
 test('another release shares no name or label with the default one', () => {
   const text = JSON.stringify(render({ serviceMonitor: { enabled: true } }));
-  // The name of the container remains.
-  assert.deepEqual(text.match(/[^"]*":\[?"warren(-nodes)?"/g), ['name":"warren"']);
+  // The name of the container and the program remain.
+  assert.deepEqual(text.match(/[^"]*":\[?"warren(-nodes)?"/g), ['name":"warren"', 'command":["warren"']);
 });
 
 test('the values reach the StatefulSet and the ServiceMonitor', () => {

@@ -1,4 +1,4 @@
-/** start-warren and the pods use jemalloc only if that library works, and the operator has not decided otherwise. */
+/** start-warren uses jemalloc only if that library works, and the operator has not decided otherwise. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
-import { readPod } from './support/manifests.ts';
 
 /** Any library of this process can stand in for jemalloc. */
 const maps = process.platform === 'linux' ? readFileSync('/proc/self/maps', 'utf8') : '';
@@ -29,19 +28,3 @@ for (const [title, isWorking, variables, expected] of [
     assert.deepEqual([stdout, stderr], [`${expected}\n`, '']);
   });
 }
-
-test('a pod replaces its shell by the node, which gets the allocator, its arguments and all variables', {
-  skip,
-}, () => {
-  const folder = temporaryFolder('allocator');
-  symlinkSync(library!, join(folder, 'libjemalloc.so.2'));
-  const printed = "[process.pid, process.env.LD_PRELOAD, process.env['a.b'], ...process.argv.slice(2)].join('|')";
-  writeFileSync(join(folder, 'warren'), `#!${process.execPath}\nconsole.log(${printed});`, { mode: 0o755 });
-  const [shell, ...words] = readPod().container.command!.map((word) =>
-    word.replace('/usr/lib/warren', 'deploy/tooling'),
-  );
-  const env = { PATH: `${folder}:${process.env.PATH}`, LD_LIBRARY_PATH: folder, 'a.b': 'kept' };
-  const options = { cwd: repositoryRoot, env, encoding: 'utf8' } as const;
-  const { pid, stdout } = spawnSync(shell!, [...words, '--set=a=b c'], options);
-  assert.equal(stdout, `${[pid, 'libjemalloc.so.2', 'kept', ...words.slice(3), '--set=a=b c'].join('|')}\n`);
-});

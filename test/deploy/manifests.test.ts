@@ -29,7 +29,7 @@ const STOP_SECONDS = 30;
 
 /** Returns the configuration of a node in the set: command line, mounted file and environment. */
 function configOfPod(): ResolvedConfig & { readonly configFile: string } {
-  const [program, ...words] = container.command!.slice(3); // after the shell that allocator.test.ts runs
+  const [program, ...words] = container.command!;
   assert.equal(program, 'warren');
   const line = parseWarrenLine(words);
   assert.ok(line.type === 'run' && line.configFile !== null);

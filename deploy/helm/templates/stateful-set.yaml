@@ -81,9 +81,7 @@ spec:
       containers:
         - name: warren
           {{- include "warren.image" . | nindent 10 }}
-          # Of the image's entry point, a pod needs only the choice of the allocator. sh would drop variables such as `a.b`.
-          command: [bash, -c, '. /usr/lib/warren/allocator.sh; exec "$0" "$@"',
-            warren, --data-dir, /var/lib/warren, --config, /etc/warren/warren.conf]
+          command: [warren, --data-dir, /var/lib/warren, --config, /etc/warren/warren.conf]
           {{- if $clusterTls.secretName }}
           args:
             - --set=cluster.tls.cacertfile=/etc/warren-cluster-tls/ca.crt
