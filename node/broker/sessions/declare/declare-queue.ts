@@ -38,6 +38,7 @@ const GENERATED_BYTES = 16;
  * meanwhile.
  */
 const ATTEMPTS_MAX = 10;
+const KEEP_INTERVAL_MS = 100;
 
 /**
  * Generates the name if the request has none. This is a separate step, because `declareQueue` is repeated after an
@@ -91,7 +92,9 @@ export async function declareQueue(
     checkNew(context, identity, vhost, definition, request);
     const { nodeId } = context;
     const placement = context.placement?.ofNew(definition, nodeId) ?? null;
-    const reply = await propose(context, { type: 'declare-queue', queue: definition, nodeId, placement });
+    const stopKeeping = keepFromExpiring(context, definition);
+    const command = { type: 'declare-queue', queue: definition, nodeId, placement } as const;
+    const reply = await propose(context, command).finally(stopKeeping);
     if (reply.type === 'refused') throw preconditionFailed(reply.reason);
     invariant(reply.type !== 'in-use' && reply.type !== 'batch-refused', 'a declare is never in use or a batch');
     // Retry if another client declared the queue first, or has already deleted the new one.
@@ -105,6 +108,24 @@ export async function declareQueue(
     deletedId = null;
   }
   throw new Refusal('unavailable', `queue '${name}' was declared and deleted ${ATTEMPTS_MAX} times meanwhile`);
+}
+
+/**
+ * Uses a new queue until the returned function is called. The answer to its declaration waits for slow nodes, and a short
+ * x-expires would delete the queue meanwhile.
+ */
+function keepFromExpiring(
+  { clock, deadlines, topology }: SessionContext,
+  { vhost, name }: QueueDefinition,
+): () => void {
+  const advance = (nowMs: number): void => {
+    const queue = topology.vhosts.get(vhost)?.queues.get(name)?.queue;
+    if (queue !== undefined && queue.settings.expiresMs !== null) queue.touch();
+    deadlines.set(keeper, nowMs + KEEP_INTERVAL_MS);
+  };
+  const keeper = { deadlineIndex: -1, deadlineAtMs: Number.POSITIVE_INFINITY, advance };
+  deadlines.set(keeper, clock.monotonicMs() + KEEP_INTERVAL_MS);
+  return () => deadlines.set(keeper, Number.POSITIVE_INFINITY);
 }
 
 /** Returns an existing queue and restarts its x-expires period. @throws Refusal not-found, resource-locked */
