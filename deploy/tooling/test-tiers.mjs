@@ -65,6 +65,7 @@ export const nightlyTests = [
   'upgrade/single-node',
   'upgrade/stored-returns',
   'upgrade/deduplication',
+  'upgrade/snapshots',
   'clients-apt/provisioning',
   'clients-apt/migration-applications',
   'clients-apt/migration-dead-queues',

@@ -6,8 +6,9 @@
  * other connections were served. The time limit covers expensive input, such as a message for ten thousand queues.
  * `InputTurn` limits all connections together.
  */
-import { LazyMap } from '../../../proto/base/lazy-map.ts';
+
 import type { Clock } from '../../../proto/base/clock.ts';
+import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/turn-queue.ts';
 import type { InputTurn, InputWaiter } from './input-turn.ts';
 

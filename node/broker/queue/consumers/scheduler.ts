@@ -8,9 +8,10 @@
  * Each priority has a ring of consumers. As in RabbitMQ, a blocked consumer leaves the ring only when its turn comes,
  * and joins at the end when it is free again. Blocked consumers therefore cost nothing per message.
  */
-import { shortList } from '../../../../proto/base/short-lists.ts';
+
 import { invariant } from '../../../../proto/base/invariant.ts';
 import { LazyMap } from '../../../../proto/base/lazy-map.ts';
+import { shortList } from '../../../../proto/base/short-lists.ts';
 import type { ConsumerSink, CreditQuestion, SubscribeRequest } from '../queue.ts';
 
 export class QueueConsumer {
