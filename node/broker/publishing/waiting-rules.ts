@@ -67,7 +67,9 @@ export function decide(state: LineState, line: Line, message: Message): Verdict 
   if (isLasting && isClosed && line.isSurplus && memory.isFull) return 'drop';
   if (state === 'blocked') return 'wait'; // `onBlocked` has stopped the publisher
   // The node does not read a paused connection, so it may not learn for a minute that the client has left.
-  if (isLasting && role === 'client' && sink.isMover !== true && line.isSurplus && memory.isOverrun) return 'drop';
+  // But the client may still be there, so its message is refused only if it learns of that.
+  const isTold = role === 'client' && sink.isMover !== true && sink.ignoresResults !== true;
+  if (isLasting && isTold && line.isSurplus && memory.isOverrun) return 'drop';
   if (state === 'down' && !waitsForReturn(line.sender, message)) {
     if (sink.ignoresResults !== true || !mayArriveLate(line.destination, message)) return 'nack';
     return memory.isHalfFull ? 'drop' : 'detach'; // the queue may be down for days, and others need room too

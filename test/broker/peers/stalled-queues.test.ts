@@ -280,6 +280,18 @@ test('clients that have left unnoticed stay within a quarter above the limit, an
   assert.equal(two.b.notes.filter((note) => note.includes('unconfirmed messages are discarded')).length, 1);
 });
 
+test('connected clients without confirms lose nothing for a silent queue, however many they are', async () => {
+  const { two, wait, bringBack, status } = await scene(4 * MIB);
+  const senders = Array.from({ length: 200 }, () => Object.assign(new Sender(two), { ignoresResults: true }));
+  for (const sender of senders) sender.send(1, 'far');
+  wait();
+  two.b.broker.waitingMemory.usedBytes += 5 * MIB;
+  for (let i = 0; i < 10; i++) Object.assign(new Sender(two), { ignoresResults: true }).send(1, 'far');
+  two.b.broker.waitingMemory.usedBytes -= 5 * MIB;
+  bringBack();
+  assert.equal(status('far').ready, 210);
+});
+
 test('explain names the state in which a line waits', async () => {
   const { two, wait, end, bringBack } = await scene();
   const sender = Object.assign(new Sender(two), { isMover: true });
