@@ -166,7 +166,7 @@ export class PublishGate implements DeadlineItem, Flushable {
   private hasRoom(path: QueuePath | null): boolean {
     if (path === null || !path.isOpen) return false;
     if (!this.isWindowFull && !this.isLeaderFull) return true;
-    // A lone leader commits nothing, so it soon reports that it is full. It still delivers what it gets.
+    // A lone leader commits nothing, so it soon reports that it is full. It still delivers new messages.
     const { bytes, span } = this.publishes;
     const isLone = this.state === 'stalled' && this.queue.mayBeLone;
     return isLone && bytes <= LONE_BYTES_MAX && span <= LONE_COUNT_MAX && !this.share.isUsedUp;

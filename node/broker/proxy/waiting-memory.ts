@@ -34,7 +34,7 @@ export class WaitingMemory {
     return this.usedBytes >= this.bytesMax;
   }
 
-  /** Every further publisher adds what was read before its pause. A quarter above the limit is left for that. */
+  /** A new publisher adds some messages before it is paused, so the account may exceed its limit by a quarter. */
   get isOverrun(): boolean {
     return this.usedBytes >= this.bytesMax * 1.25;
   }

@@ -1,6 +1,6 @@
 /**
- * Routes the broker's own messages: events, log lines and traces. Nobody waits for them, and their source cannot be paused.
- * So a queue that does not keep up gets no copy.
+ * Routes the broker's own messages: events, log lines and traces. They get no confirms, and the broker cannot pause
+ * itself. So a queue that does not keep up gets no copy.
  */
 import { Address } from '../../../proto/entry/address.ts';
 import { NO_KEYS, plainMessage } from '../../../proto/entry/message.ts';

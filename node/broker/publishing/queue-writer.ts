@@ -48,7 +48,7 @@ const LINE_BYTES = 350;
 const WRITER_BYTES = 2 * 1024;
 const CONNECTION_BYTES = 16 * 1024;
 
-/** The sink of a writer whose results nobody needs. */
+/** A sink that ignores results and back-pressure. */
 export const UNHEARD: PublisherSink = { onPublishDone() {}, onPublisherFlow() {} };
 /** The same, for messages that wait while the alarm of another node blocks their queue. */
 export const UNHEARD_BLOCKED: PublisherSink = { ...UNHEARD, onBlocked() {} };
