@@ -7,12 +7,13 @@ import { promisify } from 'node:util';
 import rhea from 'rhea';
 import { WarrenNode } from '../support/broker-node.mjs';
 import * as frames from '../support/frames.mjs';
-import { api, randomText, send, times, withAmqp10 } from './limit-tools.mjs';
+import { api, nameOf, randomText, send, times, withAmqp10 } from './limit-tools.mjs';
 
 /** Each of these takes all its steps on a name of `slowName`. */
 const slowPatterns = ['^(a+)+\\1$', '(?:a|a|a|a){1,200}b'];
 const slowName = (number) => `${'a'.repeat(240)}-${number}`;
 const topicWords = 127;
+const topicKey = times(topicWords, () => 'a').join('.');
 
 export function patternOperations(stage, part) {
   const setPolicies = (definition) =>
@@ -49,15 +50,24 @@ export function patternOperations(stage, part) {
       await send(await stage.channel(), 'amq.topic', slowName(0), { CC: times(part(250), slowName) });
       await api(stage, 'DELETE', 'topic-permissions/%2f/guest');
     },
-    '100 topic patterns of 127 words': async () => {
+    '1,000 topic patterns of 127 words, and 10 keys in CC': async () => {
       const channel = await stage.channel();
       await channel.assertQueue('topics');
       const wordOf = (i, place) => (place % 2 === 0 ? '#' : (i >> (place >> 1)) & 1 && place < 20 ? '*' : 'a');
-      await importAll('bindings', part(100), (i) => ({
+      await importAll('bindings', part(1000), (i) => ({
         ...{ source: 'amq.topic', destination: 'topics', destination_type: 'queue' },
         routing_key: times(topicWords, (place) => wordOf(i, place)).join('.'),
       }));
-      await send(channel, 'amq.topic', times(topicWords, () => 'a').join('.'));
+      await send(channel, 'amq.topic', topicKey, { CC: times(10, () => topicKey) });
+    },
+    'those, and so many keys that the message is refused': async () =>
+      send(await stage.channel(), 'amq.topic', topicKey, { CC: times(480, () => topicKey) }).catch(() => {}),
+    '16,000 keys in CC that match 10,000 bindings': async () => {
+      const channel = await stage.channel();
+      await channel.assertExchange('wide', 'fanout');
+      const shared = { source: 'wide', destination: 'topics', destination_type: 'queue' };
+      await importAll('bindings', part(10_000), (i) => ({ ...shared, routing_key: `${i}` }));
+      await send(channel, 'wide', '', { CC: times(part(16_000), nameOf) });
     },
   };
 }

@@ -6,7 +6,7 @@ import type * as api from '../../plugin-api/exchange.ts';
 import { Binding } from './binding.ts';
 import { DirectTable } from './direct.ts';
 import type { BindingTable } from './exchange.ts';
-import { Matches } from './matches.ts';
+import { Matches, TOPIC_STEPS_MAX } from './matches.ts';
 import { TopicTable } from './topic.ts';
 
 /** A binding of the plugin, under the key that the plugin chose. */
@@ -24,6 +24,10 @@ class Finder extends Matches {
 
   override take(binding: Binding): void {
     if (binding instanceof Entry) this.copies.push(binding.copy);
+  }
+
+  override refuse(reason: string): void {
+    throw new Error(reason);
   }
 }
 
@@ -48,6 +52,7 @@ export function createIndex(type: string, seed: number, originalOf: (copy: api.B
     },
     find(routingKey) {
       finder.copies = [];
+      finder.topicStepsLeft = TOPIC_STEPS_MAX;
       table.match(routingKey, finder);
       return finder.copies;
     },

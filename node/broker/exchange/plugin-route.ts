@@ -109,9 +109,7 @@ export class PluginRoute implements api.Route {
   }
 
   refuse(reason: string): void {
-    const matches = this.#current();
-    matches.isRefused ||= matches.fault === null;
-    matches.fail(String(reason));
+    this.#current().refuse(String(reason));
   }
 
   #readMessage(): Message | null {

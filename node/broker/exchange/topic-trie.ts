@@ -4,9 +4,7 @@
  *   a.*.c   root -a-> ( ) -*-> ( ) -c-> [bindings]
  *   a.#     root -a-> ( ) -#-> [bindings]
  *
- * Matching reads the key word by word and keeps the set of nodes that match so far. A `#` node stays in the set.
- * Entering a node also enters its `#` child, because `#` matches zero words. Each node enters the set at most once per
- * word, so the cost is at most words x nodes. With backtracking, one pattern with many `#` would take exponential time.
+ * `topic-walk.ts` finds the nodes that match a key. The steps of all its walks for one message are limited.
  *
  * Consecutive wildcards are normalised: `#.*.#.*` becomes `*.*.#`. Equivalent patterns therefore share their nodes.
  *
@@ -20,15 +18,16 @@ import { invariant } from '../../../proto/base/invariant.ts';
 import { LazyMap } from '../../../proto/base/lazy-map.ts';
 import type { Binding } from './binding.ts';
 import { Bucket } from './binding.ts';
-import type { Matches } from './matches.ts';
+import { type Matches, TOPIC_STEPS_MAX } from './matches.ts';
 import { bindingsForTopic, filterOf, levelsOf } from './mqtt/filters.ts';
+import { TopicWalk } from './topic-walk.ts';
 import { WordTable } from './word-table.ts';
 
 /** Special values of `TrieNode.word`. All other values are ids from the `WordTable`. */
 const STAR = -1;
 const HASH = -2;
 const ROOT = -3;
-const DOT = 46;
+const TOO_COSTLY = `cannot route message: matching its keys with topic patterns takes more than ${TOPIC_STEPS_MAX} steps`;
 
 class TrieNode {
   readonly parent: TrieNode | null;
@@ -39,8 +38,6 @@ class TrieNode {
   bucket: Bucket | null = null;
   /** Number of its bindings whose MQTT filter has a dot. */
   dottedCount = 0;
-  /** The number of the last matching step that visited this node. */
-  step = 0;
 
   constructor(parent: TrieNode | null, word: number) {
     this.parent = parent;
@@ -52,13 +49,12 @@ class TrieNode {
   }
 }
 
+const walk = new TopicWalk<TrieNode>();
+
 export class TopicTrie {
   private readonly words: WordTable;
   private readonly root = new TrieNode(null, ROOT);
   private nodes = 1;
-  private active: TrieNode[] = [];
-  private entered: TrieNode[] = [];
-  private step = 0;
 
   constructor(seed: number) {
     this.words = new WordTable(seed);
@@ -69,7 +65,7 @@ export class TopicTrie {
     return this.words.size;
   }
 
-  /** Number of nodes, which bounds the work for each word of a key. */
+  /** Number of nodes, which bounds the work for a key. */
   get nodeCount(): number {
     return this.nodes;
   }
@@ -97,68 +93,23 @@ export class TopicTrie {
   }
 
   match(routingKey: string, matches: Matches): void {
-    this.restart();
-    if (routingKey.length > 0) {
-      let start = 0;
-      for (let i = 0; i <= routingKey.length && this.active.length > 0; i++) {
-        if (i !== routingKey.length && routingKey.charCodeAt(i) !== DOT) continue;
-        this.advance(this.words.find(routingKey, start, i));
-        start = i + 1;
+    const { found } = walk;
+    const { topic } = matches;
+    walk.stepsLeft = matches.topicStepsLeft;
+    walk.walkKey(this.root, this.words, routingKey);
+    if (topic !== null && (topic.includes('.') || hasDottedMatch(found))) {
+      const byKey = bindingsOf(found);
+      walk.walkLevels(this.root, this.words, levelsOf(routingKey, topic));
+      for (const binding of bindingsForTopic(topic, byKey, bindingsOf(found))) matches.take(binding);
+    } else {
+      for (let i = 0; i < found.length; i++) {
+        const bucket = found[i]!.bucket;
+        if (bucket !== null) matches.takeAll(bucket);
       }
     }
-    const topic = matches.topic;
-    if (topic !== null && (topic.includes('.') || this.hasDottedMatch())) {
-      const byKey = this.activeBindings();
-      this.walkLevels(levelsOf(routingKey, topic));
-      for (const binding of bindingsForTopic(topic, byKey, this.activeBindings())) matches.take(binding);
-      return;
-    }
-    for (let i = 0; i < this.active.length; i++) {
-      const bucket = this.active[i]!.bucket;
-      if (bucket !== null) matches.takeAll(bucket);
-    }
-  }
-
-  private restart(): void {
-    this.active.length = 0;
-    enter(this.root, ++this.step, this.active);
-  }
-
-  private hasDottedMatch(): boolean {
-    for (let i = 0; i < this.active.length; i++) if (this.active[i]!.dottedCount > 0) return true;
-    return false;
-  }
-
-  private activeBindings(): Binding[] {
-    return this.active.flatMap((node) => node.bucket?.bindings ?? []);
-  }
-
-  /** Matches a key in which `*` can also stand for all words of a level. */
-  private walkLevels(levels: readonly (readonly string[])[]): void {
-    this.restart();
-    for (const words of levels) {
-      const stars = this.active.map((node) => node.star);
-      for (const word of words) this.advance(this.words.find(word, 0, word.length));
-      for (const star of stars) if (star !== null) enter(star, this.step, this.active);
-    }
-  }
-
-  /** Consumes one word of the key. `word` is its id, or -1 if no pattern contains it: then only wildcards match. */
-  private advance(word: number): void {
-    const from = this.active;
-    const to = this.entered;
-    const step = ++this.step;
-    to.length = 0;
-    for (let i = 0; i < from.length; i++) {
-      const node = from[i]!;
-      if (node.word === HASH) enter(node, step, to);
-      if (node.star !== null) enter(node.star, step, to);
-      if (word < 0 || node.children === null) continue;
-      const child = node.children.get(word);
-      if (child !== undefined) enter(child, step, to);
-    }
-    this.active = to;
-    this.entered = from;
+    found.length = 0; // the nodes would keep a deleted exchange in memory
+    matches.topicStepsLeft = walk.stepsLeft;
+    if (walk.stepsLeft < 0) matches.refuse(TOO_COSTLY);
   }
 
   private child(node: TrieNode, word: string): TrieNode | null {
@@ -200,13 +151,13 @@ function hasDottedFilter({ definition }: Binding): boolean {
   return filterOf(definition)?.includes('.') === true;
 }
 
-function enter(node: TrieNode, step: number, into: TrieNode[]): void {
-  let next: TrieNode | null = node;
-  while (next !== null && next.step !== step) {
-    next.step = step;
-    into.push(next);
-    next = next.hash;
-  }
+function hasDottedMatch(nodes: readonly TrieNode[]): boolean {
+  for (let i = 0; i < nodes.length; i++) if (nodes[i]!.dottedCount > 0) return true;
+  return false;
+}
+
+function bindingsOf(nodes: readonly TrieNode[]): Binding[] {
+  return nodes.flatMap((node) => node.bucket?.bindings ?? []);
 }
 
 /** Splits a pattern into words. Consecutive wildcards become all their `*`, followed by at most one `#`. */

@@ -28,6 +28,11 @@ export class WordTable {
     return this.count;
   }
 
+  /** All ids are below this number. */
+  get idCount(): number {
+    return this.words.length;
+  }
+
   /** Returns the id of the word `text[start, end)`, or -1 if no pattern contains it. Allocates nothing. */
   find(text: string, start: number, end: number): number {
     const hash = this.hash(text, start, end);

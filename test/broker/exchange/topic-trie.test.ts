@@ -5,7 +5,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import type { Binding } from '../../../node/broker/exchange/binding.ts';
+import { TOPIC_STEPS_MAX } from '../../../node/broker/exchange/matches.ts';
 import { TopicTrie } from '../../../node/broker/exchange/topic-trie.ts';
+import { message } from '../support/messages.ts';
 import { RoutingTable } from '../support/routing.ts';
 
 test('behaviour 94: * matches one word, # matches any number of words, and the empty key has no words', () => {
@@ -84,6 +86,86 @@ test('the trie agrees with a backtracking matcher, also after bindings were remo
     },
   );
   fc.assert(property, { numRuns: 500 });
+});
+
+/** A reference for long keys, on which backtracking would not end. `isReached[n]`: the pattern so far matches n words. */
+function isMatchByTable(pattern: readonly string[], key: readonly string[]): boolean {
+  let isReached = [true, ...key.map(() => false)];
+  for (const word of pattern) {
+    const first = isReached.indexOf(true);
+    if (first < 0) return false;
+    isReached = isReached.map((_, n, before) =>
+      word === '#' ? n >= first : n > 0 && before[n - 1]! && (word === '*' || word === key[n - 1]),
+    );
+  }
+  return isReached[key.length]!;
+}
+
+test('the trie agrees with a plain matcher on long patterns, and on several keys of any length', () => {
+  const length = fc.oneof(fc.nat(130), fc.constantFrom(31, 32, 33, 63, 64, 65, 255, 256, 257, 700));
+  const longKey = length.chain((n) => fc.array(fc.constantFrom(...'aaabcdefx'), { minLength: n, maxLength: n }));
+  // A pattern is a key in which some words are replaced, so that many patterns match or almost match.
+  const edit = fc.tuple(fc.nat(), fc.nat(40), fc.constantFrom(['#'], ['#'], ['*'], ['*', '#'], ['a'], []));
+  const patternFrom = fc.tuple(fc.nat(), fc.array(edit, { maxLength: 12 }));
+  let matchCount = 0;
+  const property = fc.property(
+    fc.array(longKey, { minLength: 1, maxLength: 7 }),
+    fc.array(patternFrom, { minLength: 10, maxLength: 20 }),
+    (keys, plans) => {
+      const table = new RoutingTable();
+      table.exchange('t', 'topic');
+      const patterns = plans.map(([origin, edits], i) => {
+        const pattern = keys[origin % keys.length]!.map((word) => (word === 'x' ? '*' : word));
+        for (const [at, count, put] of edits)
+          pattern.splice(at % (pattern.length + 1), put[0] === '#' ? count : 1, ...put);
+        if (pattern.length > 128) pattern.splice(60, pattern.length - 127, '#');
+        table.queue(`q${i}`);
+        table.bind('t', `q${i}`, pattern.join('.'));
+        return pattern;
+      });
+      const expected = keys.map((key) => patterns.flatMap((it, i) => (isMatchByTable(it, key) ? [`q${i}`] : [])));
+      const texts = keys.map((key) => key.join('.'));
+      for (const [i, text] of texts.entries()) assert.deepEqual(table.route('t', text), expected[i]!.sort());
+      assert.deepEqual(table.route('t', texts[0]!, null, texts.slice(1)), [...new Set(expected.flat())].sort());
+      matchCount += expected.flat().length;
+    },
+  );
+  fc.assert(property, { numRuns: 100, seed: 103 });
+  assert.ok(matchCount > 300, `${matchCount} matches`);
+});
+
+test('a key takes one step for each node, and a message that needs too many is refused instead of partly routed', () => {
+  const table = new RoutingTable();
+  table.exchange('t', 'topic');
+  for (let i = 0; i < 1000; i++) {
+    table.queue(`q${i}`);
+    table.bind('t', `q${i}`, [...i.toString(2).padStart(10, '0').padEnd(63, '0')].map((bit) => `#.${bit}`).join('.'));
+  }
+  const key = `${'1.0.'.repeat(10)}${'0.'.repeat(106)}0`;
+  const { matches } = table.router;
+  const published = message('t', key);
+  assert.equal(table.route('t', key, published, Array(10).fill(key)).length, 1000);
+  assert.equal(matches.fault, null);
+  assert.ok(TOPIC_STEPS_MAX - matches.topicStepsLeft <= 11 * 1000 * 126, `${matches.topicStepsLeft} steps left`);
+
+  table.route('t', key, published, Array(500).fill(key));
+  assert.match(matches.fault!, /takes more than 1500000 steps/);
+  assert.ok(matches.isRefused && matches.topicStepsLeft > -1000, `${matches.topicStepsLeft} steps left`);
+  assert.equal(table.route('t', key).length, 1000);
+});
+
+test('thousands of keys in CC do not take the same bindings again and again', () => {
+  const keys = Array.from({ length: 16_000 }, (_, i) => `k.${i}`);
+  for (const type of ['topic', 'fanout']) {
+    const table = new RoutingTable();
+    table.exchange('x', type);
+    for (let i = 0; i < 100; i++) {
+      table.queue(`q${i}`);
+      table.bind('x', `q${i}`, '#.*');
+    }
+    assert.equal(table.route('x', 'k', null, keys).length, 100);
+    assert.deepEqual([table.router.matches.found, table.router.matches.fault], [200, null], type);
+  }
 });
 
 // A backtracking matcher needs about 10^18 steps for this pattern.
