@@ -71,7 +71,7 @@ export class TopicWalk<Node extends WalkedNode<Node>> {
     this.bits = this.usualBits;
   }
 
-  /** Matches the key of an MQTT topic, in which `*` can also stand for all words of a level. */
+  /** Matches a key in which `*` can also stand for all words of a level. */
   walkLevels(root: Node, words: WordTable, levels: readonly (readonly string[])[]): void {
     this.begin(words, WORDS_MAX);
     this.unread = 1;
