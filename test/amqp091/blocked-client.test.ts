@@ -146,6 +146,14 @@ test('a blocked client gets heartbeats until it is unblocked, although none were
   assert.deepEqual(await client.names(), []);
 });
 
+test('the probe of a paused publisher is a heartbeat', async () => {
+  const client = await openClient();
+  client.publish(1, 'a');
+  await client.names();
+  client.session.publishers[0]!.sink.probe!();
+  assert.deepEqual(await client.look(), [{ channel: 0, heartbeat: true }]);
+});
+
 function bodiesOf(client: TestClient): readonly string[] {
   return client.session.publishers.flatMap(({ published }) =>
     published.map(({ message }) => message.body().toString()),

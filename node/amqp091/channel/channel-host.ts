@@ -41,6 +41,7 @@ export interface ChannelHost {
   readonly isMemoryCritical: boolean;
   nextHolderId(): HolderId;
   send(channelNumber: number, method: Method): void;
+  sendHeartbeat(): void;
   /** Notified of publishes, so that it can pause the connection during an alarm. */
   readonly alarmBlocker: Pick<AlarmBlocker, 'onPublishing' | 'onBody' | 'onPeerBlock'>;
   /**

@@ -275,6 +275,10 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
     else host.pauseReading(`flow:${number}`, `${this.publisher.pauseReason} (channel ${number})`);
   }
 
+  probe(): void {
+    this.channel.host.sendHeartbeat();
+  }
+
   onBlocked(block: PeerBlock | null): void {
     if (block === null || !this.isClosed) this.channel.host.alarmBlocker.onPeerBlock(this, block);
   }

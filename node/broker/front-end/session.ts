@@ -120,6 +120,8 @@ export interface PublisherSink {
    * that it has already read may still be published.
    */
   onPublisherFlow(isOpen: boolean): void;
+  /** Writes something to a paused client. Its socket is not read, so only a failed write shows that it has left. */
+  probe?(): void;
   /**
    * Says whether a queue of the publisher has stopped answering. A sink with a limit of its own for pending publishes
    * lifts it meanwhile, or its other queues would wait too. `onPublisherFlow` still limits the memory.

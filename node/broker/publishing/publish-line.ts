@@ -348,6 +348,7 @@ export class PublishLine implements WaitingLine {
     const newest = this.waiting.peekLast();
     const isOver = newest !== null && !this.sender.isClosed && decide(this.state, this, newest.message) === 'pause';
     if (isOver) this.sender.retryAfter(this, RETRY_MS_MAX); // others may free memory
+    if (isOver && this.isSurplus && this.isStalled && this.sender.memory.isFull) this.sender.sink.probe?.();
     if (this.isPaused === (isOver || this.isQueueFull)) return;
     this.isPaused = !this.isPaused;
     this.sender.count(this, 'paused', this.isPaused ? 1 : -1);

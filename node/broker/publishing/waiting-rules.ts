@@ -66,8 +66,7 @@ export function decide(state: LineState, line: Line, message: Message): Verdict 
   const isLasting = state === 'stalled' || state === 'down' || state === 'blocked';
   if (isLasting && isClosed && line.isSurplus && memory.isFull) return 'drop';
   if (state === 'blocked') return 'wait'; // `onBlocked` has stopped the publisher
-  // The node does not read a paused connection, so it may not learn for a minute that the client has left.
-  // But the client may still be there, so its message is refused only if it learns of that.
+  // A paused client may still be there, so its message is refused only if it learns of that. Others are probed.
   const isTold = role === 'client' && sink.isMover !== true && sink.ignoresResults !== true;
   if (isLasting && isTold && line.isSurplus && memory.isOverrun) return 'drop';
   if (state === 'down' && !waitsForReturn(line.sender, message)) {

@@ -292,6 +292,19 @@ test('connected clients without confirms lose nothing for a silent queue, howeve
   assert.equal(status('far').ready, 210);
 });
 
+test('a client that is paused for a silent queue is probed only if its close would free memory', async () => {
+  const { two, wait, stall } = await scene(4 * MIB);
+  const probes = { early: 0, late: 0 };
+  Object.assign(stall(2000), { probe: () => probes.early++ });
+  for (let i = 0; i < 20; i++) stall(2000);
+  two.b.broker.waitingMemory.usedBytes += MIB;
+  const late = Object.assign(new Sender(two), { ignoresResults: true, probe: () => probes.late++ });
+  assert.equal(late.send(10, 'far'), 1);
+  wait();
+  assert.ok(probes.early === 0 && probes.late >= 2, 'the second write to a client that has left fails');
+  two.b.broker.waitingMemory.usedBytes -= MIB;
+});
+
 test('explain names the state in which a line waits', async () => {
   const { two, wait, end, bringBack } = await scene();
   const sender = Object.assign(new Sender(two), { isMover: true });
