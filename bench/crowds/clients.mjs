@@ -108,7 +108,9 @@ class Client {
   }
 
   #connect(node) {
-    const address = { host: '127.0.0.1', port: plan.ports[node], noDelay: true };
+    // From the address of the nodes, a client could take the port of one that is restarting.
+    const localAddress = `127.0.0.${2 + (this.index % 250)}`;
+    const address = { host: '127.0.0.1', port: plan.ports[node], localAddress, noDelay: true };
     report.attempts++;
     this.#unread = null;
     this.socket = plan.isTls ? connectTls({ ...address, secureContext, rejectUnauthorized: false }) : connect(address);
