@@ -32,6 +32,8 @@ export function totalQueueCount(view: MetadataView): number {
 export interface MetadataListener {
   /** Called synchronously after each applied command, in log order. `index` is the index of the command. */
   onChanges(changes: readonly Change[], index: number): void;
+  /** Called before a slice of a long command. Returns how many of these changes fit into one turn, at least one. */
+  countForTurn?(changes: readonly Change[]): number;
 }
 
 export interface MetadataClient {

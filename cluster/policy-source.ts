@@ -5,7 +5,12 @@
  */
 
 import type { Change, ExchangeDefinition, PolicyDefinition, QueueDefinition } from './metadata/definitions.ts';
-import { type EffectivePolicy as MatchedPolicies, PolicyMatcher, type PolicySubject } from './metadata/policy-match.ts';
+import {
+  type EffectivePolicy as MatchedPolicies,
+  POLICY_STEPS_PER_TURN,
+  PolicyMatcher,
+  type PolicySubject,
+} from './metadata/policy-match.ts';
 import { settingsWithTtlTime } from './metadata/policy-ttl.ts';
 import { withBehaviour } from './metadata/quorum-behaviour.ts';
 import type { MetadataListener, MetadataView } from './metadata-client.ts';
@@ -52,6 +57,21 @@ export class MetadataPolicySource implements MetadataListener {
         this.vhosts.get(vhost)?.results.delete(keyOf({ kind: 'exchange', name }));
       }
     }
+  }
+
+  /** Matches new objects in advance, so that the other listeners find the costly results. */
+  countForTurn(changes: readonly Change[]): number {
+    const stepsMax = this.stepCount + POLICY_STEPS_PER_TURN;
+    let hasNewPolicies = false;
+    for (const [count, change] of changes.entries()) {
+      hasNewPolicies ||= change.table === 'policies' || change.table === 'operatorPolicies';
+      if (change.table !== 'queues' && change.table !== 'exchanges') continue;
+      if (change.before !== null || change.after === null) continue;
+      if (hasNewPolicies || this.stepCount >= stepsMax) return count;
+      if (change.table === 'queues') this.namesOfQueue(change.after);
+      else this.namesOfExchange(change.after);
+    }
+    return changes.length;
   }
 
   ofQueue(definition: QueueDefinition): EffectivePolicy {

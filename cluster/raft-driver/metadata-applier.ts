@@ -262,6 +262,7 @@ export class MetadataApplier implements Flushable, AppliedRows {
       const slice = changes.slice(count, count + CHANGES_PER_TURN);
       const excess = slice.filter(({ table, before }) => table === 'queues' && before === null)[NEW_QUEUES_PER_TURN];
       if (excess !== undefined) slice.length = slice.indexOf(excess);
+      for (const listener of this.listeners) slice.length = listener.countForTurn?.(slice) ?? slice.length;
       count += slice.length;
       for (const change of slice) this.view.show(change);
       if (count === changes.length) this.view.showAll();

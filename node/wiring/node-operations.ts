@@ -111,9 +111,11 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
     clock,
     startCommand: config.values.clusterStartCommand,
   });
-  if (questions !== null)
-    serveRows(questions, { rows, view: metadata.view, connections: broker.connections, topology: broker.topology });
-  if (questions !== null) connectReplies(broker.replies, questions);
+  if (questions !== null) {
+    const { connections, topology } = broker;
+    serveRows(questions, { rows, view: metadata.view, connections, topology, policies: parts.policies });
+    connectReplies(broker.replies, questions);
+  }
   questions?.serveAbout(SLOW_CONSUMERS, async () =>
     JSON.stringify({ consumers: await slowConsumersOf(broker.topology) }),
   );

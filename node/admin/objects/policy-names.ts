@@ -3,6 +3,8 @@ import type { ExchangeDefinition, QueueDefinition } from '../../../cluster/metad
 import type { EffectivePolicy } from '../../../cluster/metadata/policy-match.ts';
 
 export interface PolicyNames {
+  /** The steps that patterns have taken so far. */
+  readonly stepCount: number;
   namesOfQueue(definition: QueueDefinition): EffectivePolicy;
   namesOfExchange(definition: ExchangeDefinition): EffectivePolicy;
 }

@@ -11,6 +11,7 @@
  * is the cursor for the next page, or null on the last page.
  */
 import { nodeNameOf } from '../../../cluster/metadata/node-names.ts';
+import { POLICY_STEPS_PER_TURN } from '../../../cluster/metadata/policy-match.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { ConnectionRegistry } from '../../broker/front-end/front-end.ts';
 import type { Topology } from '../../broker/topology/topology.ts';
@@ -31,6 +32,7 @@ interface AnsweringNode {
   readonly view: MetadataView;
   readonly connections: ConnectionRegistry;
   readonly topology: Pick<Topology, 'queuesById'>;
+  readonly policies: { readonly stepCount: number };
 }
 
 export function serveRows(questions: PeerQuestions, node: AnsweringNode): void {
@@ -47,8 +49,9 @@ function ofQueues(node: AnsweringNode, about: 'queues' | 'consumers', question: 
   const names = textsOf(question['columns']);
   const ids = numbersOf(question['ids']);
   const rows = new AnswerRows();
+  const stepsMax = node.policies.stepCount + POLICY_STEPS_PER_TURN;
   let done = 0;
-  while (done < ids.length && !rows.isFull) {
+  while (done < ids.length && !rows.isFull && node.policies.stepCount < stepsMax) {
     const id = ids[done++]!;
     const queue = node.topology.queuesById.get(id)?.queue;
     if (queue?.isLed === true) rows.add(node.rows.ofQueue(about, queue, names), (cells) => [id, cells]);
