@@ -63,7 +63,7 @@ export interface Access {
   authenticateProven(user: string, peerAddress: string, target?: LoginTarget): Promise<AuthResult>;
 }
 
-/** The permissions of one login. The three checks throw `Undecided` if another server has to be asked first. */
+/** The permissions of one login. The three checks throw `Undecided` if the answer has to wait, as for another server. */
 export interface Rights {
   /** The kind of the task, if it has connected to its own node without a user. */
   readonly taskKind?: string;
@@ -91,8 +91,8 @@ export interface Rights {
 }
 
 /**
- * Thrown if a backend has to be asked whether something is allowed. Nothing has been done yet: ask again when `decided`
- * has resolved. Callers that can wait use `whenDecided`.
+ * Thrown if a backend has to be asked whether something is allowed, or needs another turn. Nothing has been done yet: ask
+ * again when `decided` has resolved. Callers that can wait use `whenDecided`.
  */
 export class Undecided extends Error {
   readonly decided: Promise<void>;

@@ -7,12 +7,13 @@
  * Source: RabbitMQ's access control; behaviours 9, 14, 142 to 145.
  */
 
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type Change, rowKey } from '../../cluster/metadata/definitions.ts';
 import type { MetadataListener, MetadataView } from '../../cluster/metadata-client.ts';
 import { type Cache, CacheBudget } from '../../proto/base/cache-budget.ts';
 import { compilePattern, type Pattern } from '../../proto/base/pattern.ts';
 import { resourceText } from '../../proto/base/resource-text.ts';
-import type { PermissionKind, Rights } from './access.ts';
+import { type PermissionKind, type Rights, Undecided } from './access.ts';
 import { expandVariables } from './topic-variables.ts';
 
 /**
@@ -24,6 +25,8 @@ const PATTERNS_MAX = 2_000;
 /** The size of a verdict without its key, and of a compiled pattern for each character. Both may contain a client id. */
 const VERDICT_BYTES = 64;
 const PATTERN_BYTES_PER_CHARACTER = 500;
+/** After this many steps of patterns without a break, further routing keys wait for the next turn. CC can have thousands. */
+export const RUN_STEPS_MAX = 1_000_000;
 
 /** The rights of an internal user. They are looked up by the user's name, so they follow changes of the metadata. */
 export class UserRights implements Rights {
@@ -66,6 +69,11 @@ export class InternalPermissions implements MetadataListener, Cache {
   private readonly budget: CacheBudget;
   private readonly verdicts = new Map<string, boolean>();
   private readonly patterns = new Map<string, Pattern | null>();
+  /** The steps since the event loop last ran its microtasks. */
+  private runSteps = 0;
+  private readonly endRun = (): void => {
+    this.runSteps = 0;
+  };
 
   /** @param onNote logs a pattern that could not be evaluated */
   constructor(view: MetadataView, onNote: (note: string) => void, budget = new CacheBudget()) {
@@ -104,6 +112,7 @@ export class InternalPermissions implements MetadataListener, Cache {
     const key = rowKey('topic', kind, user, vhost, exchange, routingKey, clientId === null ? '' : `:${clientId}`);
     const known = this.verdicts.get(key);
     if (known !== undefined) return known;
+    if (this.runSteps >= RUN_STEPS_MAX) throw new Undecided(nextTurn());
     const pattern = expandVariables(permission[kind], { username: user, vhost, clientId });
     const place = `topic ${kind} permission of user '${user}' on ${resourceText('exchange', exchange, vhost)}`;
     return this.keep(key, this.matches(pattern, routingKey, place));
@@ -141,6 +150,8 @@ export class InternalPermissions implements MetadataListener, Cache {
     const pattern = this.patternOf(text, place);
     if (pattern === null) return false;
     const outcome = pattern.test(subject);
+    if (this.runSteps === 0 && pattern.lastStepCount > 0) queueMicrotask(this.endRun);
+    this.runSteps += pattern.lastStepCount;
     if (outcome === 'too-complex') {
       this.onNote(`${place}: the pattern '${text}' takes too many steps on '${subject}', which counts as refused`);
     }

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Change } from '../../cluster/metadata/definitions.ts';
+import { whenDecided } from '../../node/access/access.ts';
 import { InternalPermissions } from '../../node/access/internal-permissions.ts';
 import { CacheBudget } from '../../proto/base/cache-budget.ts';
 import { TestView } from './support/test-view.ts';
@@ -131,4 +132,17 @@ test('verdicts with long keys stay within the budget of the caches, which can em
   }
   budget.setLimit(0);
   assert.equal(access.verdictCount, 0);
+});
+
+test('many routing keys under a costly topic permission are checked in several turns, and all are allowed', async () => {
+  const { view, access } = world();
+  view.permitTopic('anna', '/', 'amq.topic', '(?:a|a|a|a){1,25}b|-', '');
+  const keys = Array.from({ length: 60 }, (_, i) => `${'a'.repeat(240)}-${i}`);
+  const checkedCounts: number[] = [];
+  const isAllowed = await whenDecided(() => {
+    checkedCounts.push(access.verdictCount);
+    return keys.every((key) => access.isTopicAllowed('anna', '/', 'amq.topic', 'write', key, null));
+  });
+  assert.equal(isAllowed, true);
+  assert.ok(checkedCounts.length >= 3 && checkedCounts[1]! >= 10, `${checkedCounts}`);
 });
