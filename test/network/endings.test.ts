@@ -79,13 +79,24 @@ test('only a large cleanup is spread over turns, and all channels stop before an
     'release much 16',
     'release much 16',
     'release much 16',
-    'release much 16',
+    'release much 15',
   ]);
   turns.endOne();
-  assert.deepEqual(log.splice(0), ['release much 14', 'much done']);
+  assert.deepEqual(log.splice(0), ['release much 15', 'much done']);
   turns.endAll();
   begin('again', ENDED_PER_TURN_MAX);
   assert.deepEqual(log.splice(0), [`release again ${ENDED_PER_TURN_MAX}`, 'again done'], 'each turn has its own share');
+});
+
+test('the sessions of thousands of small connections end over many turns', () => {
+  const turns = new FakeTurns();
+  const endings = new Endings(turns.turn);
+  let endedCount = 0;
+  for (let i = 0; i < 5000; i++) endings.begin(new FakeEnding('small', 2, []), () => endedCount++);
+  for (let before = endedCount; endedCount < 5000; before = endedCount) {
+    turns.endOne();
+    assert.ok(endedCount - before <= ENDED_PER_TURN_MAX, `${endedCount - before} in one turn`);
+  }
 });
 
 /** Returns a client with `channels` channels, which consume from q1, q2 and so on. */

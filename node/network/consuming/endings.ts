@@ -101,7 +101,7 @@ export class Endings implements Flushable {
   private releaseShare(): void {
     const first = this.releasing.shift()!;
     const count = first.ending.releaseSome(Math.min(SHARE_MAX, this.left));
-    this.left -= count;
+    this.left -= Math.max(count, 1); // the end of the session is work too
     if (count > 0) this.releasing.push(first);
     else first.onReleased();
   }
