@@ -1,5 +1,6 @@
-// Thousands of connections end at once: their clients vanish or say goodbye, or their node stops.
+// Thousands of connections end at once: their clients vanish or say goodbye, an operator ends them, or their node stops.
 import { connect } from 'node:net';
+import { connect as connectAmqp } from 'amqplib';
 import { connectAsync } from 'mqtt';
 import { generate } from 'mqtt-packet';
 import * as frames from '../support/frames.mjs';
@@ -9,6 +10,7 @@ const CONNECTS_AT_ONCE = 100;
 export const departureScenes = [
   { title: 'wills', size: 5000, operations: wills },
   { title: 'consumers', size: 5000, operations: consumers },
+  { title: 'evicted', size: 5000, operations: evicted },
 ];
 
 export async function openAll(count, open) {
@@ -83,5 +85,40 @@ function consumers(stage, count) {
     },
     'connect again': connectAll,
     'their node stops': () => stage.end('leader', 'SIGTERM'),
+  };
+}
+
+/** The broker ends the connections of one user, each of which consumes. */
+function evicted(stage, count) {
+  let closes = [];
+  const connectAll = async () => {
+    await stage.control('add_vhost', 'tenant');
+    await stage.control('add_user', 'tenant', 'secret');
+    await stage.control('set_permissions', '-p', 'tenant', 'tenant', '.*', '.*', '.*');
+    const clients = await openAll(count, async () => {
+      const model = await connectAmqp(`amqp://tenant:secret@127.0.0.1:${stage.portOf('amqp', 'leader')}/tenant`);
+      const closed = new Promise((resolve) => model.on('error', () => {}).once('close', resolve));
+      const channel = await model.createChannel();
+      await channel.assertQueue('jobs');
+      await channel.consume('jobs', () => {});
+      return { closed };
+    });
+    closes = clients.map(({ closed }) => closed);
+  };
+  const closeBy =
+    (...words) =>
+    async () => {
+      await stage.control(...words);
+      const errors = await Promise.all(closes);
+      if (errors.some((error) => error?.code !== 320)) throw new Error('a connection was not closed with 320');
+      await stage.control('delete_user', 'tenant').catch(() => {}); // unless that was the operation
+    };
+  return {
+    connect: connectAll,
+    'their user is deleted': closeBy('delete_user', 'tenant'),
+    'connect again': connectAll,
+    'their vhost is deleted': closeBy('delete_vhost', 'tenant'),
+    'connect once more': connectAll,
+    close_all_connections: closeBy('close_all_connections', '--vhost', 'tenant', 'enough'),
   };
 }

@@ -68,10 +68,9 @@ export class FrontEnds {
   }
 
   /** Tells all clients that their connections end, over as many turns as that needs. */
-  async beginToClose(text: string): Promise<void> {
-    const { broker, inputTurn } = this.context;
-    for (const connection of [...broker.connections.all()]) inputTurn.change(() => connection.close(text));
-    await new Promise<void>((resolve) => inputTurn.change(resolve));
+  beginToClose(text: string): Promise<void> {
+    const { connections } = this.context.broker;
+    return new Promise((resolve) => connections.closeAll(connections.all(), text, resolve));
   }
 
   /** Closes all connections gracefully. Resolves when they have closed, or after a time-out. */

@@ -31,6 +31,8 @@ export function contextOf(parts: ContextParts, watch: RoomWatch): FrontEndContex
   const room: ConnectionRoom = new ConnectionRoom(roomLimits, handshakes, (shortage) =>
     watch.onShortage(shortage, room),
   );
+  const inputTurn = new InputTurn(broker.turn, broker.clock, afterTicks);
+  broker.connections.pace = (close) => inputTurn.change(close);
   return {
     broker,
     access: parts.access.forProtocol('amqp091'),
@@ -67,7 +69,7 @@ export function contextOf(parts: ContextParts, watch: RoomWatch): FrontEndContex
     room,
     handshakes,
     endings: new Endings(broker.turn),
-    inputTurn: new InputTurn(broker.turn, broker.clock, afterTicks),
+    inputTurn,
     unfinished,
     relay: { current: null },
   };

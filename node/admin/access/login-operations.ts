@@ -28,7 +28,7 @@ export interface LoginParts {
   readonly nodeId: string;
   readonly metadata: MetadataClient;
   readonly access: OpenAccess;
-  readonly connections: Pick<BrokerConnectionRegistry, 'all'>;
+  readonly connections: Pick<BrokerConnectionRegistry, 'all' | 'closeAll'>;
   /** Null if this node is not part of a cluster. */
   readonly questions: PeerQuestions | null;
 }
@@ -126,7 +126,7 @@ export class LoginOperations {
     await metadata.catchUp()?.catch(() => {});
     await access.revoke(user);
     const own = [...connections.all()].filter(({ identity }) => isLoginOf(user, identity));
-    for (const connection of own) connection.close(`the login of user '${user}' was revoked`);
+    await new Promise<void>((resolve) => connections.closeAll(own, `the login of user '${user}' was revoked`, resolve));
     return own.length;
   }
 

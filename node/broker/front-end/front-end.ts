@@ -197,6 +197,8 @@ export interface ConnectionRegistry {
   /** Reports a closed channel. Has no effect after `remove`, which covers all channels of the connection. */
   removeChannel(connection: ClientConnection, channel: OpenChannel): void;
   all(): IterableIterator<ClientConnection>;
+  /** Closes the connections over as many turns as that needs, and then calls `done`. */
+  closeAll(connections: Iterable<ClientConnection>, text: string, done?: () => void): void;
   readonly count: number;
   /** Returns the number of connections on this node, for limits. */
   countOfVhost(vhost: string): number;

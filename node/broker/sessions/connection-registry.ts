@@ -1,6 +1,7 @@
 /**
  * The client connections of this node, of all protocols. Counts them by vhost and user for the limits, and closes them
- * when their user or vhost is deleted (behaviour 149).
+ * when their user or vhost is deleted (behaviour 149). Thousands of closes take several turns. Meanwhile, the missing
+ * permissions refuse the requests of those connections.
  */
 
 import { ChurnSet } from '../../../proto/base/churn-set.ts';
@@ -28,6 +29,8 @@ export class BrokerConnectionRegistry implements ConnectionRegistry {
   private readonly churn: Churn;
   private readonly events: ClientEvents;
   watcher: Pick<UnservedClients, 'onConnection' | 'stuckQueueOf'> | null = null;
+  /** Runs a close when the turn has time for it, in the order of the calls. The front ends set it. */
+  pace = (close: () => void): void => close();
   /** Null while there are no statistics. */
   endedCounters: EndedCounters | null = null;
   /** The sums of the counters of closed connections and channels, for metrics. */
@@ -113,25 +116,28 @@ export class BrokerConnectionRegistry implements ConnectionRegistry {
   }
 
   closeOfVhost(vhost: string, text: string): void {
-    closeAll(this.byVhost.get(vhost), text);
+    this.closeAll(this.byVhost.get(vhost) ?? [], text);
   }
 
   /** Closes connections whose token has expired and was not renewed. */
   closeExpired(wallMs: number): void {
     for (const connection of this.expiring) {
       const { user, rights } = connection.identity;
-      if (rights.expiresAtMs <= wallMs) connection.close(`the token of user '${user}' has expired`);
+      if (rights.expiresAtMs > wallMs) continue;
+      this.expiring.delete(connection);
+      this.pace(() => connection.close(`the token of user '${user}' has expired`));
     }
   }
 
   closeOfUser(user: string, text: string): void {
-    closeAll(this.byUser.get(user), text);
+    this.closeAll(this.byUser.get(user) ?? [], text);
   }
-}
 
-/** Closes the connections. Iterates over a copy, because closing a connection can remove it from the set. */
-function closeAll(connections: Iterable<ClientConnection> | undefined, text: string): void {
-  for (const connection of [...(connections ?? [])]) connection.close(text);
+  closeAll(connections: Iterable<ClientConnection>, text: string, done?: () => void): void {
+    // The copy is needed because closing a connection can remove it from the set.
+    for (const connection of [...connections]) this.pace(() => connection.close(text));
+    if (done !== undefined) this.pace(done);
+  }
 }
 
 function addTo(index: Map<string, ChurnSet<ClientConnection>>, key: string, connection: ClientConnection): void {

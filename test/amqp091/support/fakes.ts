@@ -339,6 +339,7 @@ export class FakeBroker implements BrokerForFrontEnds {
       countOfUser: () => open.size,
       countOfProtocol: () => open.size,
       stuckQueueOf: () => null,
+      closeAll: () => {},
     };
   }
 
