@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type ClientConnection, ConnectionCounters, type OpenChannel } from '../../node/broker/front-end/front-end.ts';
 import type { Identity } from '../../node/broker/front-end/session.ts';
+import { exchange, policy, queue } from '../cluster/builders.ts';
 import { queueDefinition, queueRequest, vhost, World } from './support/world.ts';
 
 class FakeConnection implements ClientConnection {
@@ -178,6 +179,20 @@ test('a changed policy reaches every queue and alternate exchange of the vhost, 
   assert.equal(world.queue('q1199').settings.maxLength, 7);
   assert.equal(world.broker.topology.vhosts.get('/')!.exchanges.get('amq.direct')!.alternateExchange, 'amq.fanout');
   assert.ok('generation' in before && !publisher.isCurrent(before));
+});
+
+test('a start pauses after each name on which a pattern takes all its steps', () => {
+  const world = new World({
+    putRows: (state) => {
+      state.put('policies', policy({ pattern: '^(a+)+\\1$', applyTo: 'all' }));
+      for (let id = 1; id <= 5; id++) {
+        const name = `${'a'.repeat(60)}${id}`;
+        state.put('exchanges', exchange({ name }));
+        state.put('queues', queue({ name, id, leader: 'node1' }));
+      }
+    },
+  });
+  assert.equal(world.loadPauseCount, 10);
 });
 
 test('patterns that take all their steps are matched with one name in each turn, and with each name once', async () => {

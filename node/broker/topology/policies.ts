@@ -47,6 +47,10 @@ export class Policies implements Flushable {
     this.turn = turn;
   }
 
+  get stepCount(): number {
+    return this.source.stepCount;
+  }
+
   ofQueue(definition: QueueDefinition): EffectivePolicy {
     return this.source.ofQueue(definition);
   }

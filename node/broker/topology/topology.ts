@@ -18,6 +18,7 @@ import type {
 } from '../../../cluster/metadata/definitions.ts';
 import { hasFeature } from '../../../cluster/metadata/features.ts';
 import { bindingKey } from '../../../cluster/metadata/keys.ts';
+import { POLICY_STEPS_PER_TURN } from '../../../cluster/metadata/policy-match.ts';
 import { BEHAVIOUR_ROW_KEY } from '../../../cluster/metadata/quorum-behaviour.ts';
 import type { MetadataListener, MetadataView } from '../../../cluster/metadata-client.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
@@ -86,21 +87,28 @@ export class Topology implements MetadataListener {
     return hasFeature(this.view, 'counted_deaths');
   }
 
-  /** Creates all objects of the metadata. Yields after every `rowsPerSlice` rows, so that the event loop can run. */
+  /** Creates all objects of the metadata. Yields after `rowsPerSlice` rows, or costly patterns, so that the event loop can run. */
   *load(rowsPerSlice: number): Generator<number> {
     let rows = 0;
+    const { policies } = this.parts;
+    let stepsBefore = policies.stepCount;
+    const endsSlice = (rowsMax: number): boolean => {
+      if (++rows % rowsMax !== 0 && policies.stepCount - stepsBefore < POLICY_STEPS_PER_TURN) return false;
+      stepsBefore = policies.stepCount;
+      return true;
+    };
     for (const vhost of this.view.rows('vhosts')) this.putVhost(vhost);
     for (const exchange of this.view.rows('exchanges')) {
       this.addExchange(exchange);
-      if (++rows % rowsPerSlice === 0) yield rows;
+      if (endsSlice(rowsPerSlice)) yield rows;
     }
     for (const queue of this.view.rows('queues')) {
       this.putQueue(queue);
-      if (++rows % Math.ceil(rowsPerSlice / QUEUE_ROWS) === 0) yield rows;
+      if (endsSlice(Math.ceil(rowsPerSlice / QUEUE_ROWS))) yield rows;
     }
     for (const binding of this.view.rows('bindings')) {
       this.addBinding(bindingKey(binding), binding);
-      if (++rows % rowsPerSlice === 0) yield rows;
+      if (endsSlice(rowsPerSlice)) yield rows;
     }
     this.currentGeneration++;
     this.startAndEnd();

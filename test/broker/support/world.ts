@@ -165,6 +165,8 @@ export class World {
   readonly broker: Broker;
   /** Matches the policies of the metadata. The broker uses it instead of `policies` if there is `putRows`. */
   readonly realPolicies: MetadataPolicySource;
+  /** How often the start would have let the event loop run. */
+  readonly loadPauseCount: number;
   /** The context that the broker passes to each queue. */
   context: QueueContext | null = null;
   knownToStore: ReadonlySet<number> | null = null;
@@ -216,7 +218,7 @@ export class World {
       wake: (atMs) => this.wakes.push(atMs),
       onNote: (text) => this.notes.push(text),
     });
-    for (const _ of this.broker.load());
+    this.loadPauseCount = [...this.broker.load()].length;
   }
 
   session(options: Partial<Identity> = {}): Session {
