@@ -61,13 +61,16 @@ export function patternOperations(stage, part) {
       await send(channel, 'amq.topic', topicKey, { CC: times(10, () => topicKey) });
     },
     'those, and so many keys that the message is refused': async () =>
-      send(await stage.channel(), 'amq.topic', topicKey, { CC: times(480, () => topicKey) }).catch(() => {}),
-    '16,000 keys in CC that match 10,000 bindings': async () => {
+      send(await stage.channel(), 'amq.topic', topicKey, { CC: times(240, () => topicKey) }).then(
+        () => Promise.reject(new Error('it was routed')),
+        () => {},
+      ),
+    '8,000 keys in CC that match 10,000 bindings': async () => {
       const channel = await stage.channel();
       await channel.assertExchange('wide', 'fanout');
       const shared = { source: 'wide', destination: 'topics', destination_type: 'queue' };
       await importAll('bindings', part(10_000), (i) => ({ ...shared, routing_key: `${i}` }));
-      await send(channel, 'wide', '', { CC: times(part(16_000), nameOf) });
+      await send(channel, 'wide', '', { CC: times(part(8000), nameOf) });
     },
   };
 }

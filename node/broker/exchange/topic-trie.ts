@@ -27,6 +27,8 @@ import { WordTable } from './word-table.ts';
 const STAR = -1;
 const HASH = -2;
 const ROOT = -3;
+/** After a key with so many steps, the further keys of the message are matched together. */
+const COSTLY_KEY_STEPS = 1000;
 const TOO_COSTLY = `cannot route message: matching its keys with topic patterns takes more than ${TOPIC_STEPS_MAX} steps`;
 
 class TrieNode {
@@ -55,6 +57,8 @@ export class TopicTrie {
   private readonly words: WordTable;
   private readonly root = new TrieNode(null, ROOT);
   private nodes = 1;
+  /** Of the last walk. */
+  private stepsPerKey = 0;
 
   constructor(seed: number) {
     this.words = new WordTable(seed);
@@ -101,15 +105,33 @@ export class TopicTrie {
       const byKey = bindingsOf(found);
       walk.walkLevels(this.root, this.words, levelsOf(routingKey, topic));
       for (const binding of bindingsForTopic(topic, byKey, bindingsOf(found))) matches.take(binding);
-    } else {
-      for (let i = 0; i < found.length; i++) {
-        const bucket = found[i]!.bucket;
-        if (bucket !== null) matches.takeAll(bucket);
+      found.length = 0;
+    }
+    this.takeFound(matches, 1);
+  }
+
+  matchExtra(keys: readonly string[], matches: Matches): void {
+    for (let i = 0; i < keys.length; ) {
+      if (this.stepsPerKey < COSTLY_KEY_STEPS) this.match(keys[i++]!, matches);
+      else {
+        walk.stepsLeft = matches.topicStepsLeft;
+        const count = walk.walkKeys(this.root, this.words, keys, i);
+        this.takeFound(matches, count);
+        i += count;
       }
     }
+  }
+
+  private takeFound(matches: Matches, keyCount: number): void {
+    const { found, stepsLeft } = walk;
+    for (let i = 0; i < found.length; i++) {
+      const bucket = found[i]!.bucket;
+      if (bucket !== null) matches.takeAll(bucket);
+    }
     found.length = 0; // the nodes would keep a deleted exchange in memory
-    matches.topicStepsLeft = walk.stepsLeft;
-    if (walk.stepsLeft < 0) matches.refuse(TOO_COSTLY);
+    this.stepsPerKey = ((matches.topicStepsLeft - stepsLeft) / keyCount) | 0;
+    matches.topicStepsLeft = stepsLeft;
+    if (stepsLeft < 0) matches.refuse(TOO_COSTLY);
   }
 
   private child(node: TrieNode, word: string): TrieNode | null {

@@ -10,6 +10,9 @@
  *   #.a                     0 1 0 1   those in the mask, moved by one; the last position means a match
  *   #.a.*                   0 0 1 0   all, moved by one
  *
+ * A large trie costs mostly the time to fetch its nodes from memory. So one walk can also take several keys, whose positions
+ * follow each other in the sets.
+ *
  * A walk runs to completion, so one instance serves all tries.
  */
 import type { LazyMap } from '../../../proto/base/lazy-map.ts';
@@ -20,8 +23,17 @@ const DOT = 46;
 const WORDS_MAX = 256;
 /** One set for each node on a path. */
 const SETS_MAX = WORDS_MAX + 1;
-/** A step is the visit of a node, for up to 128 positions. */
-const INTS_PER_STEP = 4;
+/** After the sets come two masks, with the first and the last position of each key, and then those of the words. */
+const STARTS = SETS_MAX;
+const ENDS = SETS_MAX + 1;
+const MASKS = SETS_MAX + 2;
+/** The visit of a node is a step, and one more for each 512 positions. */
+const INTS_PER_STEP = 16;
+/** A walk of several keys takes no further key after so many characters. */
+const GROUP_CHARS = 4096;
+/** Special values of `ids`: a word that no pattern contains, and the last position of a key. */
+const UNKNOWN = -1;
+const END = -2;
 
 export interface WalkedNode<Node> {
   /** The id of its word. */
@@ -29,6 +41,7 @@ export interface WalkedNode<Node> {
   readonly children: LazyMap<number, Node> | null;
   readonly star: Node | null;
   readonly hash: Node | null;
+  readonly bucket: object | null;
 }
 
 export class TopicWalk<Node extends WalkedNode<Node>> {
@@ -37,12 +50,12 @@ export class TopicWalk<Node extends WalkedNode<Node>> {
   /** Set it before a walk. */
   stepsLeft = 0;
   private readonly usualIds = new Int32Array(WORDS_MAX);
-  private readonly usualBits = new Int32Array((SETS_MAX + WORDS_MAX) * widthOf(WORDS_MAX));
+  private readonly usualBits = new Int32Array((MASKS + WORDS_MAX) * widthOf(WORDS_MAX));
   private words = new WordTable(0);
   private key = '';
   /** Index in `key` of the next word. It is beyond the end when all words are read. */
   private unread = 0;
-  /** The id of each word that was read, or -1 if no pattern contains it. */
+  /** The id of each word that was read. */
   private ids = this.usualIds;
   private wordCount = 0;
   /** The sets of the current path, then the masks. Each has `width` integers. */
@@ -63,18 +76,36 @@ export class TopicWalk<Node extends WalkedNode<Node>> {
   /** Hot path. */
   walkKey(root: Node, words: WordTable, key: string): void {
     this.begin(words, key.length + 1);
-    this.key = key;
-    this.unread = key === '' ? 1 : 0;
+    this.setKey(key);
     this.visitAt(root, 0);
-    this.key = '';
-    this.ids = this.usualIds;
-    this.bits = this.usualBits;
+    this.end();
+  }
+
+  /** Matches some keys together, beginning at `first`. Returns their number. */
+  walkKeys(root: Node, words: WordTable, keys: readonly string[], first: number): number {
+    let end = first;
+    let chars = 0;
+    while (end < keys.length && chars < GROUP_CHARS) chars += keys[end++]!.length + 2;
+    this.begin(words, chars);
+    const starts = keys.slice(first, end).map((key, i) => {
+      if (i > 0) this.ids[this.wordCount++] = END;
+      const start = this.wordCount;
+      this.setKey(key);
+      this.readAll();
+      return start;
+    });
+    if (this.beginSets(0)) {
+      for (const start of starts) this.add(0, start);
+      this.visitSet(root);
+    }
+    this.end();
+    return end - first;
   }
 
   /** Matches a key in which `*` can also stand for all words of a level. */
   walkLevels(root: Node, words: WordTable, levels: readonly (readonly string[])[]): void {
     this.begin(words, WORDS_MAX);
-    this.unread = 1;
+    this.setKey('');
     for (const level of levels) {
       if (level.length !== 1) this.jumps.push(this.wordCount, this.wordCount + level.length);
       for (const word of level) this.ids[this.wordCount++] = words.find(word, 0, word.length);
@@ -90,6 +121,22 @@ export class TopicWalk<Node extends WalkedNode<Node>> {
     this.found.length = 0;
     this.wordCount = 0;
     this.width = 0;
+  }
+
+  /** Releases the memory of a long key. */
+  private end(): void {
+    this.key = '';
+    this.ids = this.usualIds;
+    this.bits = this.usualBits;
+  }
+
+  private setKey(key: string): void {
+    this.key = key;
+    this.unread = key === '' ? 1 : 0;
+  }
+
+  private readAll(): void {
+    for (let isMore = true; isMore; ) isMore = this.readWord();
   }
 
   /** Returns false at the end of the key. */
@@ -129,13 +176,11 @@ export class TopicWalk<Node extends WalkedNode<Node>> {
   }
 
   private buildMasks(): void {
-    while (this.readWord()) {
-      // The masks need all words.
-    }
+    this.readAll();
     const { ids, wordCount } = this;
     const width = widthOf(wordCount);
     this.width = width;
-    this.stepsPerSet = Math.ceil(width / INTS_PER_STEP);
+    this.stepsPerSet = 1 + Math.floor(width / INTS_PER_STEP);
     this.maskCount = 0;
     for (let position = 0; position < wordCount; position++) {
       const word = ids[position]!;
@@ -145,25 +190,33 @@ export class TopicWalk<Node extends WalkedNode<Node>> {
     }
     this.stepsLeft -= this.maskCount * this.stepsPerSet;
     if (this.stepsLeft < 0) return;
-    const end = (SETS_MAX + this.maskCount) * width;
+    const end = (MASKS + this.maskCount) * width;
     if (end > this.bits.length) this.bits = new Int32Array(end);
-    for (let i = SETS_MAX * width; i < end; i++) this.bits[i] = 0;
+    for (let i = STARTS * width; i < end; i++) this.bits[i] = 0;
+    this.add(STARTS * width, 0);
     for (let position = 0; position < wordCount; position++) {
-      if (ids[position]! >= 0) this.add(this.maskOf(ids[position]!), position);
+      const word = ids[position]!;
+      if (word === END) {
+        this.add(ENDS * width, position);
+        this.add(STARTS * width, position + 1);
+      } else if (word !== UNKNOWN) this.add(this.maskOf(word), position);
     }
+    // The unused bits count as empty keys, which no set contains.
+    this.bits[ENDS * width + width - 1]! |= -1 << wordCount;
+    this.bits[STARTS * width + width - 1]! |= -2 << wordCount;
   }
 
   /** Returns the index in `bits`, or -1 if the key lacks the word. */
   private maskOf(word: number): number {
     const index = this.maskIndexes[word]!;
-    return index < this.maskCount && this.maskWords[index] === word ? (SETS_MAX + index) * this.width : -1;
+    return index < this.maskCount && this.maskWords[index] === word ? (MASKS + index) * this.width : -1;
   }
 
   /** Visits a node whose set is the current one. */
   private visitSet(node: Node): void {
     if (this.stepsLeft < 0) return;
     const { hash, star, children } = node;
-    if (this.has(this.top, this.wordCount)) this.found.push(node);
+    if (node.bucket !== null && this.hasEnd()) this.found.push(node);
     if (children !== null && children.size <= this.maskCount) children.forEach(this.visitWord);
     else if (children !== null) {
       this.stepsLeft -= this.maskCount;
@@ -194,10 +247,10 @@ export class TopicWalk<Node extends WalkedNode<Node>> {
   };
 
   private visitStar(node: Node): void {
-    const { bits, top, width, wordCount, jumps } = this;
+    const { bits, top, width, jumps } = this;
     let all = 0;
     for (let i = 0, carry = 0; i < width; i++) {
-      const kept = i < width - 1 ? bits[top + i]! : bits[top + i]! & ~(-1 << wordCount);
+      const kept = bits[top + i]! & ~bits[ENDS * width + i]!;
       bits[top + width + i] = (kept << 1) | carry;
       carry = kept >>> 31;
       all |= kept;
@@ -210,13 +263,16 @@ export class TopicWalk<Node extends WalkedNode<Node>> {
     this.descend(node, all !== 0);
   }
 
-  /** It also sets bits beyond the last position, which no mask has and `visitStar` drops. */
+  /** Subtracting the start of a key flips its bits up to the first position in the set, or else up to its end. */
   private visitHash(node: Node): void {
     const { bits, top, width } = this;
-    for (let i = 0, filled = 0; i < width; i++) {
+    for (let i = 0, borrow = 0; i < width; i++) {
       const own = bits[top + i]!;
-      bits[top + width + i] = filled | own | -own;
-      if (own !== 0) filled = -1;
+      const stops = own | bits[ENDS * width + i]!;
+      const starts = bits[STARTS * width + i]!;
+      const rest = (stops - starts - borrow) | 0;
+      bits[top + width + i] = own | ~(stops ^ rest);
+      borrow = ((~stops & starts) | (~(stops ^ starts) & rest)) >>> 31;
     }
     this.descend(node, true);
   }
@@ -228,6 +284,12 @@ export class TopicWalk<Node extends WalkedNode<Node>> {
     this.top += this.width;
     this.visitSet(node);
     this.top -= this.width;
+  }
+
+  private hasEnd(): boolean {
+    const { bits, top, width } = this;
+    for (let i = 0; i < width; i++) if ((bits[top + i]! & bits[ENDS * width + i]!) !== 0) return true;
+    return false;
   }
 
   private has(set: number, position: number): boolean {

@@ -25,6 +25,10 @@ export class TopicTable implements BindingTable {
   match(routingKey: string, matches: Matches): void {
     this.trie.match(routingKey, matches);
   }
+
+  matchExtra(keys: readonly string[], matches: Matches): void {
+    this.trie.matchExtra(keys, matches);
+  }
 }
 
 export const topicType: ExchangeType = {

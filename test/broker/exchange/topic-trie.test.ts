@@ -127,6 +127,12 @@ test('the trie agrees with a plain matcher on long patterns, and on several keys
       const texts = keys.map((key) => key.join('.'));
       for (const [i, text] of texts.entries()) assert.deepEqual(table.route('t', text), expected[i]!.sort());
       assert.deepEqual(table.route('t', texts[0]!, null, texts.slice(1)), [...new Set(expected.flat())].sort());
+      // After a costly key that matches nothing, the keys are matched together.
+      for (let i = 0; i < 12; i++) table.bind('t', 'q0', `y.${'#.y.'.repeat(i)}*.${'#.y.'.repeat(50)}z`);
+      const costly = Array(127).fill('y');
+      const others = patterns.flatMap((it, i) => (isMatchByTable(it, costly) ? [`q${i}`] : []));
+      const all = [...new Set([...others, ...expected.flat()])].sort();
+      assert.deepEqual(table.route('t', costly.join('.'), null, texts), all);
       matchCount += expected.flat().length;
     },
   );
@@ -134,7 +140,7 @@ test('the trie agrees with a plain matcher on long patterns, and on several keys
   assert.ok(matchCount > 300, `${matchCount} matches`);
 });
 
-test('a key takes one step for each node, and a message that needs too many is refused instead of partly routed', () => {
+test('eleven keys take four steps for each node, and a message that needs too many is refused instead of partly routed', () => {
   const table = new RoutingTable();
   table.exchange('t', 'topic');
   for (let i = 0; i < 1000; i++) {
@@ -146,10 +152,10 @@ test('a key takes one step for each node, and a message that needs too many is r
   const published = message('t', key);
   assert.equal(table.route('t', key, published, Array(10).fill(key)).length, 1000);
   assert.equal(matches.fault, null);
-  assert.ok(TOPIC_STEPS_MAX - matches.topicStepsLeft <= 11 * 1000 * 126, `${matches.topicStepsLeft} steps left`);
+  assert.ok(TOPIC_STEPS_MAX - matches.topicStepsLeft <= 4 * 1000 * 126, `${matches.topicStepsLeft} steps left`);
 
   table.route('t', key, published, Array(500).fill(key));
-  assert.match(matches.fault!, /takes more than 1500000 steps/);
+  assert.match(matches.fault!, /takes more than 600000 steps/);
   assert.ok(matches.isRefused && matches.topicStepsLeft > -1000, `${matches.topicStepsLeft} steps left`);
   assert.equal(table.route('t', key).length, 1000);
 });
