@@ -73,7 +73,8 @@ class WarrenCluster {
 
   async stopNode(index, signal) {
     killPid(this.pids[index], signal);
-    while (isRunning(this.pids[index])) await sleep(pollMs);
+    // A large process is a zombie for some time before its parent learns of its end.
+    while (existsSync(`/proc/${this.pids[index]}`)) await sleep(pollMs);
   }
 
   /** Restarts the nodes that were killed. Their client ports change. */

@@ -1,5 +1,6 @@
 /** One-shot timers for client connections. Tests replace them with a manual clock, so that they never have to wait. */
 import { type Clock, pausedMs } from '../../proto/base/clock.ts';
+import { RingQueue } from '../../proto/base/ring-queue.ts';
 
 export interface TimerHandle {
   cancel(): void;
@@ -59,6 +60,9 @@ export class SystemTimers implements Timers {
   }
 }
 
+/** The time limits of a crowd end together, and each may close a socket. */
+export const TIMERS_PER_TURN = 200;
+
 /**
  * The timers of client connections. Time in which the process did not run does not count, and the sockets are read once
  * more before a timer runs. So a time limit never ends because this node was not listening.
@@ -66,6 +70,8 @@ export class SystemTimers implements Timers {
 export class ClientTimers implements Timers {
   readonly punctual: Timers;
   readonly clock: Clock;
+  private readonly due = new RingQueue<ClientTimerHandle>();
+  private isJudging = false;
 
   constructor(clock: Clock, punctual: Timers = new SystemTimers()) {
     this.clock = clock;
@@ -74,6 +80,22 @@ export class ClientTimers implements Timers {
 
   after(delayMs: number, run: () => void): TimerHandle {
     return new ClientTimerHandle(this, delayMs, run);
+  }
+
+  onDue(handle: ClientTimerHandle): void {
+    this.due.push(handle);
+    this.judgeSoon();
+  }
+
+  /** The event loop reads the sockets between its timers and its immediates. */
+  private judgeSoon(): void {
+    if (this.isJudging || this.due.length === 0) return;
+    this.isJudging = true;
+    setImmediate(() => {
+      this.isJudging = false;
+      for (let count = Math.min(this.due.length, TIMERS_PER_TURN); count > 0; count--) this.due.shift()!.judge();
+      this.judgeSoon();
+    });
   }
 }
 
@@ -98,12 +120,11 @@ class ClientTimerHandle implements TimerHandle {
     this.timer.cancel();
   }
 
-  /** The event loop reads the sockets between its timers and its immediates. */
   private wait(delayMs: number): TimerHandle {
-    return this.timers.punctual.after(delayMs, () => setImmediate(() => this.judge()));
+    return this.timers.punctual.after(delayMs, () => this.timers.onDue(this));
   }
 
-  private judge(): void {
+  judge(): void {
     if (this.run === null) return;
     const { clock } = this.timers;
     const lostMs = pausedMs(clock, this.startMs);

@@ -64,7 +64,7 @@ export class HttpListener {
   close(): void {
     this.listener?.close();
     for (const connection of this.connections.values()) connection.giveUp();
-    this.context.handshakes.giveUpAll();
+    void this.context.handshakes.giveUpAll();
   }
 
   private serve(accepted: Accepted): void {

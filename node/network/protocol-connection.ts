@@ -52,10 +52,20 @@ export abstract class ProtocolConnection implements InputOwner, OutboxOwner, Pen
 
   /** Begins to read. @param loginMs the time limit until `beginRunning` */
   start(loginMs: number): void {
-    this.node.handshakes.begin(this);
+    this.timeLogin(loginMs);
     this.input.gate.isLoggingIn = true;
-    this.setTimer(loginMs, () => this.onLoginTimeout());
     this.socket.listen(this.input);
+  }
+
+  protected timeLogin(loginMs: number): void {
+    this.node.handshakes.begin(this);
+    this.setTimer(loginMs, () => this.onLoginTimeout());
+  }
+
+  /** Lets the client wait for the node like a new socket, without a time limit. `timeLogin` ends that. */
+  protected postponeLogin(): void {
+    this.timer?.cancel();
+    this.node.handshakes.queue(this);
   }
 
   get isEnded(): boolean {

@@ -1,7 +1,7 @@
 /** The limit on pending handshakes: slow clients are evicted to make room for new ones. */
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
-import { Handshakes } from '../../node/network/accept/handshakes.ts';
+import { GIVEN_UP_PER_TURN, Handshakes } from '../../node/network/accept/handshakes.ts';
 
 class Dawdler {
   isGone = false;
@@ -49,6 +49,15 @@ test('waiting sockets have their own limit, at which the oldest is closed and co
   // A node without room for a new connection takes it from the larger group.
   for (let count = 0; count < 3; count++) handshakes.giveUpOldest();
   assert.deepEqual(closed(), [1, 1, 1, 1, 1, 0]);
-  handshakes.giveUpAll();
+  void handshakes.giveUpAll();
   assert.deepEqual(closed(), [1, 1, 1, 1, 1, 1]);
+});
+
+test('a stop closes a crowd of waiting sockets in several turns', async () => {
+  const handshakes = new Handshakes(1, () => {});
+  for (let i = 0; i < 3 * GIVEN_UP_PER_TURN; i++) handshakes.queue(new Dawdler());
+  const closing = handshakes.giveUpAll();
+  assert.equal(handshakes.queuedCount, 2 * GIVEN_UP_PER_TURN);
+  await closing;
+  assert.equal(handshakes.queuedCount, 0);
 });

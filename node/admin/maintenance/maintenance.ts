@@ -88,7 +88,7 @@ export class Maintenance {
     this.refuseIfLeaving();
     await propose(metadata, { type: 'drain-node', nodeId, incarnation, isLeaving: false });
     await this.listen(false);
-    this.parts.frontEnds.context.handshakes.giveUpAll();
+    await this.parts.frontEnds.context.handshakes.giveUpAll();
     await broker.windDown.run(() => this.parts.frontEnds.beginToClose('Node was put into maintenance mode'));
     await peers?.shedLeaders();
   }

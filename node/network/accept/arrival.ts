@@ -90,7 +90,7 @@ export class Arrival implements InputWaiter, PendingHandshake {
     this.silence?.cancel();
     this.accepted.socket.push = this.push;
     this.port.inputTurn.removeArrival(this);
-    this.port.handshakes.dequeue(this);
+    this.port.handshakes.end(this);
     return true;
   }
 }

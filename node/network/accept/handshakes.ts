@@ -3,8 +3,9 @@
  * limit, the oldest one is closed instead of the new one. A normal client logs in quickly, so slow clients cannot lock
  * it out.
  *
- * Sockets that wait for the beginning of their handshake (`Arrival`) need far less memory, and have a limit of their own.
+ * Sockets that wait for the node, such as an `Arrival`, need far less memory, and have a limit of their own.
  */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ChurnSet } from '../../../proto/base/churn-set.ts';
 
 export interface PendingHandshake {
@@ -15,6 +16,8 @@ export interface PendingHandshake {
 export const HANDSHAKES_MAX = 4096;
 /** A waiting socket needs about 4 KiB, and at most `ARRIVAL_BYTES_MAX` for its input. */
 export const ARRIVALS_MAX = 32_768;
+/** Closing this many sockets takes about 10 ms. */
+export const GIVEN_UP_PER_TURN = 200;
 
 export class Handshakes {
   /** The number of waiting sockets that were closed at their limit. */
@@ -38,25 +41,26 @@ export class Handshakes {
     return this.queued.members.size;
   }
 
-  queue(arrival: PendingHandshake): void {
-    if (!this.queued.add(arrival)) this.overflowCount++;
-  }
-
-  dequeue(arrival: PendingHandshake): void {
-    this.queued.delete(arrival);
+  queue(handshake: PendingHandshake): void {
+    this.begun.delete(handshake);
+    if (!this.queued.add(handshake)) this.overflowCount++;
   }
 
   begin(handshake: PendingHandshake): void {
+    this.queued.delete(handshake);
     this.begun.add(handshake);
   }
 
   end(handshake: PendingHandshake): void {
+    this.queued.delete(handshake);
     this.begun.delete(handshake);
   }
 
   /** Call it after the ports were closed. A client could otherwise log in after all others have been sent away. */
-  giveUpAll(): void {
-    while (this.count + this.queuedCount > 0) this.giveUpOldest('its port was closed');
+  async giveUpAll(): Promise<void> {
+    for (let count = 1; this.giveUpOldest('its port was closed'); count++) {
+      if (count % GIVEN_UP_PER_TURN === 0) await nextTurn();
+    }
   }
 
   /**

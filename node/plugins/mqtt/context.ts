@@ -1,6 +1,7 @@
 /** The services and settings that all MQTT connections of a node share. */
 
 import type { FrontEndContext } from '../../network/front-end-context.ts';
+import type { Admission } from './connection/admission.ts';
 import type { ExchangeCheck } from './connection/exchange-check.ts';
 import type { ExactlyOnceStates } from './exactly-once/states.ts';
 import type { TopicMapping } from './mapping/topic-mapping.ts';
@@ -16,6 +17,7 @@ export interface MqttContext {
   readonly settings: MqttSettings;
   readonly topics: TopicMapping;
   readonly exchangeCheck: ExchangeCheck;
+  readonly admission: Admission;
   readonly sessions: NodeSessions;
   readonly exactlyOnce: ExactlyOnceStates;
   readonly retained: RetainedStore;

@@ -11,6 +11,7 @@ import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import type { NodeParts } from '../../admin/node-parts.ts';
 import type { FrontEndContext } from '../../network/front-end-context.ts';
 import type { ProtocolService } from '../../network/ports/service.ts';
+import { Admission } from './connection/admission.ts';
 import { MqttConnection } from './connection/connection.ts';
 import { ExchangeCheck } from './connection/exchange-check.ts';
 import type { MqttContext } from './context.ts';
@@ -44,6 +45,7 @@ export function startMqtt(parts: NodeParts, node: FrontEndContext, retained: Ret
     settings,
     topics,
     exchangeCheck: new ExchangeCheck(settings.exchange, node.log),
+    admission: new Admission(broker.clock),
     sessions,
     exactlyOnce: new ExactlyOnceStates(broker),
     retained,

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { PAUSES_TICK_MS } from '../../../cluster/time/pauses.ts';
 import { SharedClock } from '../../../cluster/time/shared-clock.ts';
-import { ClientTimers, every } from '../../../node/base/timers.ts';
+import { ClientTimers, every, TIMERS_PER_TURN } from '../../../node/base/timers.ts';
 import { INTERVALS_MAX } from '../../../proto/base/intervals.ts';
 
 /** A process whose timers run late, but in their order, after a pause. */
@@ -65,6 +65,18 @@ test('a time limit also ends if every turn is as long as a pause', async () => {
     await nextTurn();
   }
   assert.equal(endedAtMs, 4500);
+});
+
+test('the time limits of a crowd end in several turns, and can be cancelled until then', async () => {
+  const machine = new Machine();
+  let endedCount = 0;
+  const limits = Array.from({ length: 2 * TIMERS_PER_TURN }, () => machine.timers.after(10, () => endedCount++));
+  machine.skip(10);
+  await nextTurn();
+  assert.equal(endedCount, TIMERS_PER_TURN);
+  limits.at(-1)!.cancel();
+  await nextTurn();
+  assert.equal(endedCount, 2 * TIMERS_PER_TURN - 1);
 });
 
 test('a time limit ends after its running time, and a heartbeat is sent at once after a pause', async () => {

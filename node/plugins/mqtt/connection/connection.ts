@@ -32,6 +32,7 @@ import { ProtocolConnection, printable } from '../../../network/protocol-connect
 import type { LeftInput, MqttGreeting, Newcomer } from '../../../network/relay.ts';
 import type { MqttContext } from '../context.ts';
 import { expectedError } from '../reason-codes.ts';
+import type { Opening } from './admission.ts';
 import { MqttClient } from './client.ts';
 import { MissingExchange } from './exchange-check.ts';
 import { checkClientId, loginOf, vhostOfPort } from './login.ts';
@@ -48,6 +49,8 @@ export class MqttConnection extends ProtocolConnection implements PacketSink, Ne
   readonly input: ProtocolInput<PacketParser>;
   private terms: Terms | null = null;
   private client: MqttClient | null = null;
+  /** Set while the session waits for its admission. */
+  private waiting: Opening | null = null;
 
   constructor(context: MqttContext, socket: ClientSocket) {
     super(context.node, socket);
@@ -102,7 +105,26 @@ export class MqttConnection extends ProtocolConnection implements PacketSink, Ne
     const target = { vhost: login.vhost, clientId: terms.clientId };
     const accepted = await logIn(node, this.socket, login, { ...target, hasLeft: () => this.hasLeft });
     const identity = identityOf(node, this.socket, accepted, { ...target, protocol: PROTOCOL_LABELS[terms.version] });
-    const client = await whenDecided(() => (this.isEnded ? null : this.enterVhost(identity, terms, login.mechanism)));
+    const open = () => this.open(connect, identity, login.mechanism, connack).catch((error) => this.fail(error));
+    if (this.isEnded || (terms.expirySeconds === 0 && connect.will === null)) return open();
+    this.postponeLogin();
+    this.waiting = () => {
+      this.waiting = null;
+      this.timeLogin(settings.loginTimeoutMs);
+      return open();
+    };
+    this.context.admission.add(this.waiting);
+  }
+
+  private async open(
+    connect: Connect,
+    identity: Identity,
+    mechanism: string,
+    connack: (isPresent: boolean) => Buffer,
+  ): Promise<void> {
+    const { settings, node } = this.context;
+    const terms = this.terms!;
+    const client = await whenDecided(() => (this.isEnded ? null : this.enterVhost(identity, terms, mechanism)));
     await client?.open(connect);
     if (client === null || this.isEnded) return;
 
@@ -184,7 +206,7 @@ export class MqttConnection extends ProtocolConnection implements PacketSink, Ne
 
   onInputEnd(): void {
     if (this.state === 'running') this.client!.requests.proceed();
-    else if (this.state === 'new') this.end();
+    else if (this.state === 'new' || (this.waiting !== null && this.hasLeft)) this.end(this.waiting !== null);
     else if (this.isEnded) this.socket.destroy();
   }
 
@@ -232,6 +254,7 @@ export class MqttConnection extends ProtocolConnection implements PacketSink, Ne
   }
 
   protected release(): void {
+    if (this.waiting !== null) this.context.admission.delete(this.waiting);
     this.client?.release();
   }
 }

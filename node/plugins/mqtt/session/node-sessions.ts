@@ -2,12 +2,10 @@
  * The MQTT sessions of one node. Connects the parts of this folder, and passes changes of the metadata to them.
  * docs/protocols/mqtt-sessions.md describes the behaviour.
  */
-
 import { type BindingDefinition, type Change, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { subscriberOf } from '../../../../cluster/metadata/subscription-queue.ts';
 import type { MetadataListener } from '../../../../cluster/metadata-client.ts';
 import type { SessionClient, SessionRequest } from '../interfaces/sessions.ts';
-import { Admission } from './admission.ts';
 import { ConnectedSession, type SessionServices } from './connected-session.ts';
 import { type SessionsContext, waitAtMost } from './context.ts';
 import { Locks } from './locks.ts';
@@ -20,10 +18,8 @@ const STOP_WAIT_MS = 2000;
 
 export class NodeSessions implements MetadataListener {
   private readonly services: SessionServices;
-  private readonly admission: Admission;
 
   constructor(context: SessionsContext) {
-    this.admission = new Admission(context.broker.clock);
     const locks = new Locks();
     this.services = {
       ...context,
@@ -49,9 +45,7 @@ export class NodeSessions implements MetadataListener {
    * @throws Refusal
    */
   open(request: SessionRequest, client: SessionClient): Promise<ConnectedSession> {
-    const open = () => ConnectedSession.open(this.services, request, client);
-    const isStored = request.expirySeconds > 0 || request.will !== null;
-    return isStored ? this.admission.admit(client, open) : open();
+    return ConnectedSession.open(this.services, request, client);
   }
 
   dropWills(user: string): Promise<void> {
