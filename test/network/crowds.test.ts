@@ -93,6 +93,7 @@ for (const [name, leave] of [
 test('clients that leave while they wait cost no TLS handshake and no login', async (t) => {
   const release = occupy(t);
   const emit = t.mock.method(TlsServer.prototype, 'emit');
+  const warning = t.mock.method(node.parts.frontEnds.context.log, 'warning');
   const logins = loginCount();
   const leaving = [secure(), secure(), plain(), plain()].map((socket) => socket.on('error', () => {}));
   for (const socket of leaving) socket.write(generate({ cmd: 'connect', clientId: 'device' }));
@@ -105,7 +106,7 @@ test('clients that leave while they wait cost no TLS handshake and no login', as
   (await staying).socket.destroy();
   await waitFor(() => room.count === 0);
   const handshakeCount = emit.mock.calls.filter((call) => String(call.arguments[0]) === 'connection').length;
-  assert.deepEqual([handshakeCount, loginCount() - logins], [1, 1]);
+  assert.deepEqual([handshakeCount, loginCount() - logins, warning.mock.callCount()], [1, 1, 0]);
 });
 
 for (const bytes of [10, 2 * ARRIVAL_BYTES_MAX]) {

@@ -206,8 +206,9 @@ export class MqttConnection extends ProtocolConnection implements PacketSink, Ne
 
   onInputEnd(): void {
     if (this.state === 'running') this.client!.requests.proceed();
-    else if (this.state === 'new' || (this.waiting !== null && this.hasLeft)) this.end(this.waiting !== null);
     else if (this.isEnded) this.socket.destroy();
+    else if (this.state === 'new') this.end();
+    else if (this.client === null && this.hasLeft) this.end(true); // thousands may give up at once, so nothing is logged
   }
 
   onUnfinishedOverflow(text: string): void {
