@@ -7,6 +7,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { hasFeature } from '../../cluster/metadata/features.ts';
+import type { StreamStart } from '../../node/broker/queue/stream-types.ts';
 import type { ChunkReader, Stream } from '../../node/broker/stream/stream.ts';
 import { ReplicationKind } from '../../proto/peer/replication-frames.ts';
 import { headOf } from '../../proto/peer/split-frame.ts';
@@ -63,10 +64,9 @@ class Replay {
     await world.live(500);
   }
 
-  /** Reads the whole stream on the follower's node. @param halfway is called during the replay */
-  async read(halfway = (): void => {}): Promise<void> {
-    const { world } = this;
-    const connection = world.connectTo(world.brokerOf(this.follower)!);
+  /** Starts a reader. Returns the offsets that it gets. @param halfway is called after ten of them */
+  subscribe(node: SimNode, start: StreamStart, halfway = (): void => {}): readonly number[] {
+    const connection = this.world.connectTo(this.world.brokerOf(node)!);
     const description = { connectionName: connection.name, channelNumber: 0, user: 'guest', arguments: {} };
     const request = { holder: connection.nextHolderId, consumerTag: 't', description, filter: null, group: null };
     const offsets: number[] = [];
@@ -78,8 +78,14 @@ class Replay {
     };
     void (connection.find('s') as Stream)
       .read(request, { onReadable: take, onActive() {}, onEnded: assert.fail })
-      .then((made) => (reader = made).seek({ type: 'first' }));
-    await world.liveUntil(() => offsets.at(-1) === this.count - 1, 20_000, 'the last message');
+      .then((made) => (reader = made).seek(start));
+    return offsets;
+  }
+
+  /** Reads the whole stream on the follower's node. @param halfway is called during the replay */
+  async read(halfway = (): void => {}): Promise<void> {
+    const offsets = this.subscribe(this.follower, { type: 'first' }, halfway);
+    await this.world.liveUntil(() => offsets.at(-1) === this.count - 1, 20_000, 'the last message');
     assert.deepEqual(offsets, [...new Array(this.count).keys()]);
   }
 
@@ -126,4 +132,30 @@ test('a replay skips nothing while the replica of its node lacks chunks', async 
   await world.liveUntil(() => world.brokerOf(follower) !== null, 10_000, 'the restart');
   await replay.append();
   await replay.read();
+});
+
+test('rule 50: a reader that continues on the node of a replaced leader gets no message again', async () => {
+  const replay = await new Replay().begin();
+  const { world, leader } = replay;
+  for (const { name } of world.nodes.filter((node) => node !== leader)) {
+    world.network.block(leader.name, name);
+    world.network.block(name, leader.name);
+  }
+  await world.liveUntil(() => world.definitionOf('s')!.leader !== leader.nodeId, 10_000, 'another leader');
+  replay.leader = replay.follower;
+  await replay.append();
+  const offsets = replay.subscribe(leader, { type: 'offset', offset: 2 * CHUNKS });
+  await world.live(100);
+  world.network.unblockAll();
+  await world.live(2000);
+  await replay.append();
+  assert.deepEqual([offsets[0], offsets.length], [2 * CHUNKS, CHUNKS]);
+});
+
+test('a reader that asks the present leader for an offset beyond the end begins with the next message', async () => {
+  const replay = await new Replay().begin();
+  const offsets = replay.subscribe(replay.follower, { type: 'offset', offset: 1000 });
+  await replay.world.live(100);
+  await replay.append();
+  assert.deepEqual([offsets[0], offsets.length], [CHUNKS, CHUNKS]);
 });

@@ -249,6 +249,13 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
     else this.committing.push({ position, run });
   }
 
+  /** Like `afterCommit`, with an empty operation. Its commit proves that this node still leads. */
+  private afterProof(run: () => void): void {
+    if (!this.writer.isSole) this.writer.settle(true, []);
+    this.writer.hurry();
+    this.afterCommit(run);
+  }
+
   onCommitted(watermark: number): void {
     const { content, committing } = this;
     const before = content.committed.nextOffset;
@@ -346,14 +353,20 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
     else this.answer<'lease'>(ask, { isGranted: groups.onLease(ask.holder, question, nowMs) });
   }
 
-  /** As in RabbitMQ, `next` and `last` include the messages that have arrived but are not yet committed. */
+  /**
+   * As in RabbitMQ, `next` and `last` include the messages that have arrived but are not yet committed.
+   *
+   * An offset beyond the end stands for the end. But the reader may have that offset from a later leader, and would get
+   * its messages again. So this node must still lead (rule 50).
+   */
   private seek(ask: Ask, { start }: Questions['seek']): void {
     const find = (): void =>
       void this.content.seek(start, this.context.clock.wallMs()).then(
         (place) => this.answer<'seek'>(ask, { ...this.content.status(), ...place }),
         (error) => this.fail(ask, error),
       );
-    if (start.type === 'next' || start.type === 'last') this.afterCommit(find);
+    if (start.type === 'offset' && start.offset > this.content.committed.nextOffset) this.afterProof(find);
+    else if (start.type === 'next' || start.type === 'last') this.afterCommit(find);
     else find();
   }
 
@@ -376,11 +389,11 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
     const values = this.content.tracking[table];
     const names = name === null ? [...values.keys()] : values.has(name) ? [name] : [];
     const rows = names.map((key) => [key, String(values.get(key))] as const);
-    // A publisher that got too low an id from a deposed leader would have its new messages dropped as duplicates. The
-    // commit of an empty operation proves that this node still leads.
-    if (table === 'writers' && name !== null && !this.writer.isSole) this.writer.settle(true, []);
+    const answer = (): void => this.answer<'tracked'>(ask, { rows });
     this.writer.hurry();
-    this.afterCommit(() => this.answer<'tracked'>(ask, { rows }));
+    // A publisher that got too low an id from a deposed leader would have its new messages dropped as duplicates.
+    if (table === 'writers' && name !== null) this.afterProof(answer);
+    else this.afterCommit(answer);
   }
 
   subscribe(request: SubscribeRequest, consumer: ConsumerSink, sink: QueueReplySink, token: number): void {
