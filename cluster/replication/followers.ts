@@ -12,7 +12,7 @@ import { answerJoin, provenCommitted } from './diff-sync.ts';
 import { FollowerFeed } from './follower-feed.ts';
 import { type InSyncSet, ReplicaHealth } from './in-sync-set.ts';
 import type { SendingLog } from './leader-output.ts';
-import type { Replica } from './replica.ts';
+import { type Replica, UNKNOWN } from './replica.ts';
 import { type QueueRole, replicaOf, Severity } from './role.ts';
 
 export class Followers {
@@ -123,6 +123,12 @@ export class Followers {
   haveUpTo(position: number): boolean {
     for (let i = 0; i < this.feeds.length; i++) if (this.feeds[i]!.next <= position) return false;
     return true;
+  }
+
+  /** True if a follower has reported a stored position, which it does only after its sync (rule 27). */
+  get hasAnyReported(): boolean {
+    for (let i = 0; i < this.feeds.length; i++) if (this.feeds[i]!.stored !== UNKNOWN) return true;
+    return false;
   }
 
   /** True if all followers are storing a batch, so that new operations can wait. */

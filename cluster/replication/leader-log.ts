@@ -40,6 +40,8 @@ import { SILENCE_MS_MAX } from './silence.ts';
 
 /** If commits stall for this long, this node may be isolated. Deliveries then wait for the commit (rule 8). */
 const FLOWING_MS = 200;
+/** Longest wait of a new member for the flag `pair`. A queue that is not open appends no bound. */
+const PAIR_FLAG_MS_MAX = 500;
 /** Maximum number of ranges in one settle of holes. */
 const HOLE_RANGES_MAX = 32_768;
 
@@ -57,6 +59,10 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
   loneAt = -1;
   /** Position from which all bounds have the flag `pair`. Infinity if the last one lacks it. */
   private pairedAt: number;
+  /** Since when `advance` has found that `lacksPairFlag`. Infinity if it has not. */
+  private unflaggedSinceMs = Infinity;
+  /** `isPair` at the last `review`. */
+  private wasPair = false;
   private readonly output: LeaderOutput;
   private role: QueueRole;
   private readonly set: InSyncSet;
@@ -106,7 +112,8 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     this.startLast = replica.last;
     const bound = Bound.of(replica.publishers);
     this.inheritance = new Inheritance(replica, role, nowMs);
-    this.pairedAt = this.inheritance.isPairHandedOver ? replica.last : Infinity;
+    // In the first epoch, the other log has no bound but those of this leader. A log without one marks all messages.
+    this.pairedAt = role.epoch === 1 || this.inheritance.isPairHandedOver ? replica.last : Infinity;
     this.takeOverSync();
     if (this.inheritance.state === 'stale') this.forgetBound();
     else if (bound !== null && replica.last > this.startLast) {
@@ -223,8 +230,23 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     return this.isPair && (this.role.isDurable === true || bound.isOpen || bound.lanes.size > 0);
   }
 
+  /** A pair begins when the other replica has ended its sync, just before it becomes a member. */
   private get isPair(): boolean {
-    return this.role.loneRoute === 'pair' && this.role.inSync.length === 2;
+    return this.role.loneRoute === 'pair' && (this.set.required.length === 1 || this.followers.hasAnyReported);
+  }
+
+  /**
+   * True if the other replica of a pair should not become a member yet (rule 63). The flag would then need that replica
+   * for its commit. If it failed first, this leader could deliver nothing until it is back.
+   */
+  private get lacksPairFlag(): boolean {
+    const { role, replica } = this;
+    if (this.set.required.length > 0 || this.pairedAt <= replica.watermark || role.isShort) return false;
+    return this.isPair && this.flagsPair(Bound.of(replica.publishers) ?? UNKNOWN_BOUND);
+  }
+
+  private get awaitsPairFlag(): boolean {
+    return this.lacksPairFlag && this.nowMs - this.unflaggedSinceMs < PAIR_FLAG_MS_MAX;
   }
 
   /**
@@ -489,9 +511,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     if (isChecking) invariant(role.version >= this.role.version, 'rosters are applied in order (rule 10)');
     this.batch.close(); // close the batch now: a role without followers builds no batches
     this.replica.applySkipped();
-    const wasPair = this.isPair;
     this.role = role;
-    if (this.isPair !== wasPair) this.output.wake(); // so that `DeliveryBound` renews the bound
     this.followers.onRole(role);
     this.set.onRole(role);
     this.advanceWatermark();
@@ -520,6 +540,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
     this.retryDeferredJoins();
     const { last, watermark } = this.replica;
     if (watermark < last) this.stuckSinceMs = Math.min(this.stuckSinceMs, nowMs);
+    this.unflaggedSinceMs = this.lacksPairFlag ? Math.min(this.unflaggedSinceMs, nowMs) : Infinity;
     this.review();
     this.followers.withholdFromFull(nowMs);
     // The first bound of a new queue waits for the first joins, which is no sign of a stall.
@@ -537,7 +558,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
 
   /** True while `advance` would do nothing: no answer is due, no replica is awaited, and everything is committed. */
   get isIdle(): boolean {
-    if (this.inheritance.state === 'unchecked') return false;
+    if (this.inheritance.state === 'unchecked' || this.awaitsPairFlag) return false;
     const isSent = this.followers.isAllSent && !this.bodies.isOwing;
     if (this.deferredJoins.size > 0 || this.replica.watermark < this.replica.last || !isSent) return false;
     return this.set.required.every((nodeId) => !this.followers.expectsAnswerFrom(nodeId, this.nowMs));
@@ -628,6 +649,8 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
 
   private review(): void {
     if (this.isStopped) return;
+    if (this.isPair !== this.wasPair) this.output.wake(); // so that `DeliveryBound` renews the bound
+    this.wasPair = this.isPair;
     const isStuck = this.nowMs - this.stuckSinceMs >= SILENCE_MS_MAX;
     const needsNote = !this.isLoneBoundSafe && !this.isOwnDiskEnough;
     const change = this.set.review(this.healthOf, needsNote ? this.loneAt : -1, isStuck);
@@ -647,7 +670,7 @@ export class LeaderLog implements ReplicaOwner, SendingLog {
 
   /** The position that a new member must have stored (rules 13 and 63). */
   private get completeAt(): number {
-    if (this.inheritance.state === 'unchecked') return Infinity;
+    if (this.inheritance.state === 'unchecked' || this.awaitsPairFlag) return Infinity;
     return Math.max(this.replica.watermark, this.syncTarget, this.loneAt);
   }
 

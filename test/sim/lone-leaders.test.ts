@@ -10,7 +10,7 @@ import { UNANSWERED_SETTLES_MAX } from '../../node/broker/proxy/remote-holders.t
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { longTest } from '../support/case-count.ts';
 import type { QueuePlan } from './support/ledger.ts';
-import { Backlog, MIRRORED, type Reader } from './support/sim-backlog.ts';
+import { Backlog, MIRRORED, type Reader, SINGLE } from './support/sim-backlog.ts';
 import type { SimNode } from './support/sim-node.ts';
 
 const TWO = { ...MIRRORED, policy: { 'ha-mode': 'nodes', 'ha-params': ['a@h', 'b@h'], 'ha-sync-mode': 'automatic' } };
@@ -231,6 +231,57 @@ test('of two nodes, either confirms within a second after the other has stopped,
   }
   assert.deepEqual((await life.read(life.nodes[0]!, life.confirmedCount)).marked, []);
 });
+
+/** Each way ends as the queue `TWO`, which node a leads, is about to get its mirror. */
+const waysToAMirror: Readonly<Record<string, () => Promise<Backlog>>> = {
+  'the declaration': async () => {
+    const life = new Backlog(2, false);
+    await life.start();
+    await life.world.live(1000); // the features are enabled
+    life.world.plans.push(TWO);
+    life.world.setPolicy(TWO);
+    await life.world.live(100);
+    void life.world.declare(TWO, life.connect(life.nodes[0]!));
+    return life;
+  },
+  'a new policy': async () => {
+    const life = await Backlog.begin(SINGLE, 0, 2, false);
+    life.world.setPolicy(TWO);
+    return life;
+  },
+  'a restart of the mirror': async () => {
+    const life = await Backlog.begin(TWO, 0, 2, false);
+    stop(life, life.nodes[1]!);
+    await life.world.live(1000);
+    life.world.start(life.nodes[1]!, life.nodes);
+    return life;
+  },
+};
+
+for (const [name, way] of Object.entries(waysToAMirror)) {
+  for (const afterMs of [0, 40]) {
+    test(`of two nodes, the leader delivers if its mirror dies ${afterMs} ms after the sync for ${name}`, async () => {
+      const life = await way();
+      const [leader, mirror] = life.nodes as [SimNode, SimNode];
+      await life.until(() => life.world.definitionOf(TWO.name)?.replication?.inSync.length === 2);
+      await life.world.live(afterMs);
+      mirror.kill();
+      await life.world.live(10);
+      const reader = life.reader(leader).consume();
+      life.publish(10, leader);
+      await life.world.live(1000);
+      assert.equal(reader.deliveries.length, 10);
+
+      // Whichever replica leads next, no message is delivered as new again.
+      reader.close();
+      leader.losePower();
+      await life.start();
+      const next = life.reader(mirror).consume();
+      await life.world.live(2000);
+      assert.deepEqual(next.marked, next.bodies);
+    });
+  }
+}
 
 test('a leader that is cut off from two other nodes uses no lone bound', async () => {
   const [life, leader] = await begin(3);

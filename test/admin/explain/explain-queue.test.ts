@@ -422,3 +422,10 @@ test('the evidence names the policy that sets the limit of a full queue', () => 
   const { findings } = explainQueue({ ...healthy, ...change });
   assert.deepEqual(findings[0]?.evidence, ["limit set by max-length of policy 'p'"]);
 });
+
+test('the advice for a mirrored queue with one of two nodes says that consumers may wait for the other', () => {
+  assert.match(
+    tooFew(replica('rabbit@b', true, false)).advice ?? '',
+    /Bring back 'rabbit@b'\. If the consumers get no/,
+  );
+});

@@ -18,9 +18,11 @@ export function tooFewCopies(queue: Queue, { rows }: Pick<QueueReplicas, 'rows'>
   const down = rows.filter(({ isRunning }) => !isRunning).map(({ nodeName }) => nodeName);
   const filling = rows.filter((row) => row.isRunning && !row.isInSync).map(({ nodeName }) => nodeName);
   const lack = filling.length === 0 ? 'running' : 'complete';
+  const mayBePair = queue.type === 'classic' && rows.length === 2 && down.length === 1;
   const advice = [
     ...(filling.length === 0 ? [] : [`It continues by itself when the replicas on ${names(filling)} have caught up.`]),
     ...(down.length === 0 ? [] : [`Bring back ${names(down)}.`]),
+    ...(mayBePair ? ['If the consumers get no messages, they wait for that node too.'] : []),
     `To confirm with fewer copies, which another failure may destroy: ${forcing(queue, rows, policies)}`,
   ];
   const text = `Too few replicas are ${lack}: the queue takes messages but does not confirm them.`;
