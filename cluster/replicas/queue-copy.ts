@@ -301,10 +301,10 @@ export class QueueCopy implements LeaderOutput {
   private hasNeededSizes(leader: LeaderLog): boolean {
     if (this.sizes !== 'rough') return this.sizes === 'exact';
     const { log } = this.replica;
-    if (log.whenCounted === undefined || log.lanes().every(({ count }) => count === 0)) return true;
-    if (this.host.listener.limitsBytes?.(this.queue.id) !== true) return true;
+    if (log.lanes().every(({ count }) => count === 0)) return true;
+    if (this.host.listener.limitsBytes?.(this.queue.id) !== true || log.watchSurplus?.() !== true) return true;
     this.sizes = 'counting';
-    log.whenCounted(() => {
+    log.whenCounted!(() => {
       if (this.leader !== leader) return;
       this.sizes = 'exact';
       this.wake();

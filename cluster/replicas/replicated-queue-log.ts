@@ -154,8 +154,9 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
     this.mayRequeue = mayRequeue;
     this.deliveryBound = new DeliveryBound(leader, () => turn.markDirty(this));
     settleOrphans(leader);
-    const lanes = leader.replica.log.lanes().filter(({ lane, count }) => lane !== PART_LANE && count > 0);
-    const delayed = delayedPart(leader.replica.log.counts(leader.nextPosition));
+    const { log } = leader.replica;
+    const lanes = log.lanes().filter(({ lane, count }) => lane !== PART_LANE && count > 0);
+    const delayed = delayedPart(log.counts(leader.nextPosition));
     this.recovered = {
       nextPosition: leader.nextPosition,
       lastEpoch: leader.epoch,
@@ -164,6 +165,10 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
         handedOutBelow: Math.min(this.deliveryBound.inherited.below(sums.lane), leader.nextPosition),
         ...delayed,
       })),
+      countSurplus:
+        lanes.length > 0 && log.watchSurplus?.() === true
+          ? (done) => log.whenCounted!((surplus) => this.isEnded || done(surplus))
+          : undefined,
     };
   }
 

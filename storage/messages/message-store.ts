@@ -48,7 +48,7 @@ export interface QueueLogListener {
 
 export interface RecoveredLane {
   readonly lane: number;
-  /** Live messages on disk, and the total size of their bodies. Exact. */
+  /** Live messages on disk, and the total size of their bodies. Exact, unless the queue has a surplus. */
   readonly count: number;
   readonly bodyBytes: number;
   /** The same for the persistent ones among them. Absent if the log recovers no others. */
@@ -69,6 +69,15 @@ export interface RecoveredQueue {
   /** Highest epoch in the log, or 0 if it is empty. */
   readonly lastEpoch: number;
   readonly lanes: readonly RecoveredLane[];
+  /** Present if the sizes of the lanes still include settled messages. It reads their records, and then calls `done`. */
+  readonly countSurplus?: ((done: (surplus: readonly Surplus[]) => void) => void) | undefined;
+}
+
+/** The size of the settled messages that a `RecoveredLane` has included. */
+export interface Surplus {
+  readonly lane: number;
+  readonly isPersistent: boolean;
+  readonly surplusBytes: number;
 }
 
 /**

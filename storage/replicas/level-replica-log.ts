@@ -27,6 +27,7 @@ import { POSITION_MAX, Prefix, persistentHead, queueKey } from '../database/mess
 import type { Tie, TiedSource } from '../database/tie.ts';
 import { type ChainEntry, chainEntry } from '../messages/chain-entry.ts';
 import type { LogStore } from '../messages/log-store.ts';
+import type { Surplus } from '../messages/message-store.ts';
 import type { RangePages } from '../messages/range-pages.ts';
 import { LaneSums, laneOf } from './lane-sums.ts';
 import type { LazyLog, LazyWriter } from './lazy-writer.ts';
@@ -400,9 +401,13 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog, TiedS
     return sums.lanes;
   }
 
-  /** Calls `done` from the event loop when the byte counts of `lanes` are exact, or damage prevents that. */
-  whenCounted(done: () => void): void {
-    this.upkeep.whenCounted(done);
+  watchSurplus(): boolean {
+    for (const chain of this.chains) chain.watchSurplus();
+    return !this.chains.every((chain) => chain.isCounted);
+  }
+
+  whenCounted(done: (surplus: readonly Surplus[]) => void): void {
+    this.upkeep.whenCounted(() => done(this.chains));
   }
 
   counts(until: number): ReturnPages {

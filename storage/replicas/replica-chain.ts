@@ -70,6 +70,10 @@ export class ReplicaChain {
   private deadRecords: number[] = [];
   /** The approximate number of settled messages that were not collected yet. */
   uncollectedCount = 0;
+  /** What was uncollected at the last `watchSurplus`, or null. */
+  private surplus: PositionSet | null = null;
+  /** The size of those of these messages that were collected since. */
+  surplusBytes = 0;
   /** Increased by every truncation and insertion. A read that finds another version starts again. */
   version = 0;
   /** The records on disk must be truncated after this position. Infinity: no truncation. */
@@ -114,9 +118,17 @@ export class ReplicaChain {
     this.dead = new DeadSpan(records, parts, this);
   }
 
-  /** Whether `bodyBytes` contains no settled or truncated messages. */
+  /** Whether `bodyBytes` contains no settled or truncated messages. Settles after `watchSurplus` are left out. */
   get isCounted(): boolean {
-    return this.uncollected.isEmpty && this.cutAt === Infinity && !this.isCountRough;
+    const { uncollected, surplus } = this;
+    const left = surplus === null ? uncollected : PositionSet.intersection(uncollected.cursor(), surplus);
+    return left.isEmpty && this.cutAt === Infinity && !this.isCountRough;
+  }
+
+  /** Begins to measure by how much `bodyBytes` is too high at present. A chain without messages reports no size. */
+  watchSurplus(): void {
+    this.surplus = this.count === 0 ? new PositionSet() : this.uncollected.copy();
+    this.surplusBytes = 0;
   }
 
   get hasOwnParts(): boolean {
@@ -488,6 +500,7 @@ export class ReplicaChain {
       } else if (this.settled.has(position) || replaced.has(position)) {
         if (!this.uncollected.has(position)) continue;
         this.leaves(bodyBytes);
+        if (this.surplus?.has(position) === true) this.surplusBytes += bodyBytes;
         if (reader.isInParts && position <= this.adoptedLast) this.dropParts(batch, position, bodyBytes);
       } else kept.push({ position, epoch: reader.epoch, bodyBytes, bytes: entryOf(reader) });
     }

@@ -10,11 +10,13 @@
  *
  * Source: replication rules 1, 2, 4, 5, 25, 26, 30.
  */
+
 import type { PositionSet } from '../../proto/base/position-set.ts';
 import type { EpochStart, Operation, PublisherRow } from '../../proto/entry/operation.ts';
 import type { QueuedMessage } from '../../proto/entry/queued-message.ts';
 import type { ReturnPages, ReturnRow } from '../../proto/entry/return-row.ts';
 import type { Tie } from '../database/tie.ts';
+import type { Surplus } from '../messages/message-store.ts';
 
 /** A message that one replica sends to another. */
 export interface ReplicaEntry {
@@ -141,10 +143,12 @@ export interface ReplicaLog {
    */
   readonly hasKnownLanes: boolean;
   /**
-   * Calls `done` in a later turn, when the sizes of `lanes()` include no settled messages, or when damage prevents that.
-   * Absent: the sizes are always exact.
+   * Returns whether the sizes of `lanes()` include settled messages at present, and begins to measure these. Absent: the
+   * sizes are always exact.
    */
-  whenCounted?(done: () => void): void;
+  watchSurplus?(): boolean;
+  /** Calls `done` in a later turn, when these messages have left the sizes, or when damage prevents that. */
+  whenCounted?(done: (surplus: readonly Surplus[]) => void): void;
   /**
    * Appends the next operation. The store keeps a reference to it until it is written.
    *

@@ -158,7 +158,8 @@ export class ReplicaUpkeep {
 
   private isCollectable(chain: ReplicaChain): boolean {
     if (chain.uncollected.isEmpty || chain.collecting !== null || chain.needsWindows) return false;
-    if (this.counting.length > 0 || chain.count === 0 || chain.uncollectedCount >= COLLECT_COUNT_MIN) return true;
+    if (this.counting.length > 0 && !chain.isCounted) return true;
+    if (chain.count === 0 || chain.uncollectedCount >= COLLECT_COUNT_MIN) return true;
     return chain.hasOwnParts && chain.isSurveyed; // followers can join only when the adopted large messages are gone
   }
 

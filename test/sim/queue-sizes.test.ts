@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { QueuePlan } from './support/ledger.ts';
-import { Backlog, MIRRORED } from './support/sim-backlog.ts';
+import { Backlog, MIRRORED, MIRRORS } from './support/sim-backlog.ts';
 
 const BODY_BYTES = 10;
 const COUNT = 200;
@@ -37,6 +37,16 @@ test('a queue at its limit of bytes drops nothing in a failover', async () => {
   const { ready, readyBytes } = life.reader(life.leader).queue.status();
   assert.deepEqual([ready, readyBytes], [COUNT, COUNT * BODY_BYTES]);
 });
+
+for (const count of [COUNT, COUNT - 5]) {
+  test(`a limit of bytes for ${count} messages that a policy adds after a failover leaves that many`, async () => {
+    const life = await afterFailover(MIRRORED);
+    life.world.setPolicy({ ...MIRRORED, policy: { ...MIRRORS, 'max-length-bytes': count * BODY_BYTES } });
+    await life.world.live(500);
+    const { ready, readyBytes, persistentBytes } = life.reader(life.leader).queue.status();
+    assert.deepEqual([ready, readyBytes, persistentBytes], [count, count * BODY_BYTES, count * BODY_BYTES]);
+  });
+}
 
 test('a queue that has become empty after a failover reports no bytes', async () => {
   const life = await afterFailover(MIRRORED);

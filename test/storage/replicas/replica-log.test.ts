@@ -189,7 +189,7 @@ test('collecting settled messages reads only their records', async (t) => {
     });
   t.mock.method(disk.kv, 'read', counted);
   disk.log.settle(0, 299);
-  await new Promise<void>((resolve) => disk.log.whenCounted(resolve));
+  await new Promise((resolve) => disk.log.whenCounted(resolve));
   assert.deepEqual([records, disk.log.lanes()[0]!.bodyBytes], [3, 17_000]);
 });
 

@@ -183,7 +183,7 @@ export class Contents
     this.settings = settings;
     this.countsReturns = this.typeRules.countsReturns(settings);
     this.lanes.setPriorities(settings.behaviour.priorities);
-    this.eviction.limits.configure(settings);
+    this.eviction.configureLimits(settings);
     this.eviction.configureTtl(settings.messageTtlMs, policy, this.context.messageTime.nowMs());
   }
 

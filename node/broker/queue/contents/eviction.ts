@@ -19,7 +19,7 @@ import type { ReadyLane } from '../lanes/ready-lane.ts';
 import type { ReadyLanes } from '../lanes/ready-lanes.ts';
 import type { DuplicatePublishes } from '../publishes/duplicate-publishes.ts';
 import { PublishOutcome } from '../queue.ts';
-import { deadLettersRefused, type EffectivePolicy } from '../settings/arguments.ts';
+import { deadLettersRefused, type EffectivePolicy, type QueueSettings } from '../settings/arguments.ts';
 import type { Contents } from './contents.ts';
 import { LengthLimits } from './length-limits.ts';
 
@@ -39,6 +39,8 @@ export class Eviction {
   /** The `MessageTime` from which `ttlMs` counts for messages that arrived before. Null until the first `configureTtl`. */
   private ttlSinceMs: number | null = null;
   readonly limits = new LengthLimits();
+  /** Whether the size of the recovered messages is known. A limit of bytes applies only to an exact one. */
+  private size: 'rough' | 'counting' | 'exact';
   private isEnforcing = false;
 
   constructor(contents: Contents, queue: ContentsOwner, deadLetters: DeadLetters) {
@@ -46,7 +48,8 @@ export class Eviction {
     this.lanes = contents.lanes;
     this.queue = queue;
     this.deadLetters = deadLetters;
-    const { nextPosition, lanes } = contents.log.recovered;
+    const { nextPosition, lanes, countSurplus } = contents.log.recovered;
+    this.size = countSurplus === undefined ? 'exact' : 'rough';
     this.freshFrom = nextPosition;
     this.hasDeadlines = lanes.length > 0;
   }
@@ -103,6 +106,23 @@ export class Eviction {
   }
 
   // Limits (behaviours 128 and 134)
+
+  configureLimits(settings: QueueSettings): void {
+    this.limits.configure(this.size === 'exact' ? settings : { ...settings, maxBytes: null });
+    if (this.size !== 'rough' || settings.maxBytes === null) return;
+    this.size = 'counting';
+    this.contents.log.recovered.countSurplus!((surplus) => {
+      for (const { lane, isPersistent, surplusBytes: bytes } of surplus) {
+        this.lanes
+          .all()
+          .find((one) => one.lane === lane)
+          ?.removeSurplus(bytes, isPersistent ? bytes : 0);
+      }
+      this.size = 'exact';
+      this.configureLimits(this.contents.settings);
+      this.queue.wake();
+    });
+  }
 
   /**
    * Returns whether one more message would exceed a limit, even after deliveries and expiry. Dead letters that the

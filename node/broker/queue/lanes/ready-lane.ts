@@ -66,6 +66,8 @@ export class ReadyLane {
   readonly gap = new Gap();
   /** The persistent bytes that the log had reported, but that belonged to settled messages. */
   overcountedBytes = 0;
+  /** True from `recover` until the gap is empty for the first time. Its size may include settled messages meanwhile. */
+  private isRecovered = false;
   /** The message after the head is too large to be read ahead: it would be paged out again at once. */
   private isNextLarge = false;
 
@@ -130,6 +132,16 @@ export class ReadyLane {
     this.gap.recover(last, lane);
     this.totals.count += lane.count;
     this.totals.bytes += lane.bodyBytes;
+    this.isRecovered = true;
+  }
+
+  /** Takes settled messages out of the recovered size. */
+  removeSurplus(bytes: number, persistentBytes: number): void {
+    if (!this.isRecovered) return;
+    this.totals.bytes -= bytes;
+    this.gap.bytes -= bytes;
+    this.gap.persistentBytes -= persistentBytes;
+    this.overcountedBytes += persistentBytes;
   }
 
   /** Takes a recovered message out of the gap, because a client holds it. Only before the first read. */
@@ -143,12 +155,10 @@ export class ReadyLane {
 
   private leaveGap(item: QueuedMessage): void {
     this.gap.subtract(item);
-    if (this.gap.count > 0 || this.gap.bytes === 0) return;
+    if (this.gap.count > 0) return;
     // A replicated log may have counted the bodies of settled messages, so an empty gap can still have a size.
-    this.totals.bytes -= this.gap.bytes;
-    this.overcountedBytes += this.gap.persistentBytes;
-    this.gap.bytes = 0;
-    this.gap.persistentBytes = 0;
+    this.removeSurplus(this.gap.bytes, this.gap.persistentBytes);
+    this.isRecovered = false;
   }
 
   push(item: QueuedMessage): void {
@@ -401,6 +411,7 @@ export class ReadyLane {
     this.headBytes = 0;
     this.tailBytes = 0;
     this.gap.clear();
+    this.isRecovered = false;
     this.leavingCount = 0;
     this.leavingBytes = 0;
     this.contentless = null;
