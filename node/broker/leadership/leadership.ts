@@ -22,7 +22,7 @@ import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import type { LocalQueue } from '../queue/local-queue.ts';
 import type { HolderId } from '../queue/queue.ts';
-import { canRefusePublishes } from '../queue/settings/can-refuse.ts';
+import { canRefusePublishes, type FormerRefusals } from '../queue/settings/can-refuse.ts';
 import type { StreamLeader } from '../stream/stream-leader.ts';
 
 /** Time for the nodes to report their claims. A healthy node needs a few milliseconds. */
@@ -64,6 +64,7 @@ export class Leadership implements DeadlineItem {
   /** Null for a stream, whose consumers hold no messages at the leader. */
   private readonly log: ReplicatedQueueLog | null;
   private readonly deadlines: Deadlines;
+  private readonly refusals: FormerRefusals;
   private state: 'gathering' | 'claiming' | 'open' = 'gathering';
   /**
    * The members that have not reported yet. The opening waits for those that are up. The queue may have consumers on
@@ -89,6 +90,7 @@ export class Leadership implements DeadlineItem {
     leader: LeaderLog,
     log: ReplicatedQueueLog | null,
     deadlines: Deadlines,
+    refusals: FormerRefusals,
     members: Iterable<readonly [nodeId: string, state: NodeState]>,
   ) {
     this.queue = queue;
@@ -97,6 +99,7 @@ export class Leadership implements DeadlineItem {
     this.log = log;
     this.output = log ?? leader;
     this.deadlines = deadlines;
+    this.refusals = refusals;
     this.unheard = new Map(members);
   }
 
@@ -131,6 +134,7 @@ export class Leadership implements DeadlineItem {
   hasTaken(publisherId: number, sequence: number): boolean {
     // If the queue can reject publishes, a later sequence in the log does not prove that this publish was accepted.
     if (canRefusePublishes(this.queue.settings)) return false;
+    if (this.refusals.isInThisEpoch) return false;
     const { startLast, watermark, mayConfirm } = this.leader;
     const position = this.leader.admit(publisherId, sequence);
     return position >= 0 && (position <= startLast || (position <= watermark && mayConfirm));

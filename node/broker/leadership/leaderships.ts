@@ -104,7 +104,7 @@ export class Leaderships implements LeadershipListener {
     const policy = context.policyOf(definition);
     if (definition.type === 'stream') {
       const stream = new StreamLeader(definition, policy, queues, leader);
-      this.begin(client, new Leadership(stream, leader, null, queues.deadlines, []), null);
+      this.begin(client, new Leadership(stream, leader, null, queues.deadlines, client.refusals, []), null);
       return stream;
     }
     const first = this.firstBounds.get(client);
@@ -130,7 +130,7 @@ export class Leaderships implements LeadershipListener {
     const members = new Map<string, NodeState>(queues.cluster.nodeIds().map((id) => [id, 'ended']));
     for (const id of context.silentNodes()) members.set(id, 'silent');
     for (const id of context.liveNodes()) members.set(id, 'up');
-    this.begin(client, new Leadership(queue, leader, log, queues.deadlines, members), queue);
+    this.begin(client, new Leadership(queue, leader, log, queues.deadlines, client.refusals, members), queue);
     return log;
   }
 

@@ -85,7 +85,7 @@ export class PublishGate implements DeadlineItem, Flushable {
   private readonly context: GateContext;
   /** The unanswered publishes that were sent while the queue was not flowing. */
   private readonly share: Share;
-  private readonly publishes: RemotePublishes;
+  readonly publishes: RemotePublishes;
   private readonly lines = new LazySet<WaitingLine>();
   /** The line that may pass, or `all` while something follows that must not overtake the lines. */
   private passing: PublishSink | 'all' | null = null;
@@ -236,9 +236,9 @@ export class PublishGate implements DeadlineItem, Flushable {
   }
 
   /** Called when a leader has confirmed that it serves the queue. The lines wait for the next `flush`. */
-  resume({ requests }: QueuePath): void {
+  resume({ requests }: QueuePath, mustStore: boolean): void {
     this.isLeaderFull = false; // a full leader reports that again
-    this.publishes.repeat(requests);
+    this.publishes.repeat(requests, mustStore);
   }
 
   /** The next check looks for its publishes, so that thousands of clients that close together cause only one search. */

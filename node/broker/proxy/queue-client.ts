@@ -51,6 +51,7 @@ import {
   type SubscribeRequest,
 } from '../queue/queue.ts';
 import { type EffectivePolicy, effectiveSettings, type QueueSettings } from '../queue/settings/arguments.ts';
+import { FormerRefusals } from '../queue/settings/can-refuse.ts';
 import type { StreamQuestion } from '../stream/questions.ts';
 import { type GateContext, type GateOwner, PublishGate } from './publish-gate.ts';
 import { RemoteHolders } from './remote-holders.ts';
@@ -82,6 +83,7 @@ export class QueueClient implements LiveQueue, GateOwner {
   private isProbing = false;
   readonly gate: PublishGate;
   readonly holders: RemoteHolders;
+  readonly refusals = new FormerRefusals();
   private isDeleted = false;
 
   constructor(
@@ -187,6 +189,7 @@ export class QueueClient implements LiveQueue, GateOwner {
 
   onDefinition(definition: QueueDefinition, policy: EffectivePolicy): void {
     const isMoved = definition.epoch !== this.definition.epoch || definition.leader !== this.definition.leader;
+    this.refusals.onChange(this.settings, isMoved, this.gate.publishes.nextSequence);
     this.definition = definition;
     this.settings = effectiveSettings(definition, policy, this.hasFeature('work_queues'));
     this.led?.onDefinition(definition, policy);
@@ -315,10 +318,8 @@ export class QueueClient implements LiveQueue, GateOwner {
    */
   private maySubscribeLater({ isExclusive, isCancelledOnFailover, description }: SubscribeRequest): boolean {
     const { definition } = this;
-    if (this.isDeleted || !(this.leader.isDown || definition.leader === NO_LEADER)) return false;
-    return (
-      definition.isDurable && !isExclusive && !isCancelledOnFailover && !isMovableWork(definition, description.user)
-    );
+    if (this.isDeleted || isExclusive || !(this.leader.isDown || definition.leader === NO_LEADER)) return false;
+    return definition.isDurable && !isCancelledOnFailover && !isMovableWork(definition, description.user);
   }
 
   cancel(holder: HolderId, sink: QueueReplySink, token: number): void {
@@ -488,12 +489,10 @@ export class QueueClient implements LiveQueue, GateOwner {
   private begin(carrier: Carrier): void {
     this.isLeaderConfirmed = true;
     const path = carrier.pathOf(this.id);
-    this.gate.resume(path);
+    this.gate.resume(path, this.refusals.mayBeForgotten(this.settings, this.gate.publishes.firstSequence));
     this.holders.repeat(path.requests);
     // For queues without replicas, RemotePeer sends one `resumed` for all.
-    if (this.definition.replication !== null) {
-      carrier.pathOf(this.id).requests.onQuestion(0, this.id, QueueQuestion.resumed, 0);
-    }
+    if (this.definition.replication !== null) this.path?.requests.onQuestion(0, this.id, QueueQuestion.resumed, 0);
     this.gate.flush();
     this.runParked();
   }

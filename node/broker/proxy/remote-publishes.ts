@@ -111,11 +111,15 @@ export class RemotePublishes {
     });
   }
 
-  /** Sends the publishes again, in order. The leader detects duplicates by their sequence. */
-  repeat(writer: QueueRequestHandler): void {
+  /**
+   * Sends the publishes again, in order. The leader detects duplicates by their sequence.
+   * @param mustStore sends them as new and redelivered ones, so that the leader does not ask its log (rule 20)
+   */
+  repeat(writer: QueueRequestHandler, mustStore: boolean): void {
     this.forEach((sequence, message, sink, slot) => {
+      const isSecond = mustStore || (this.slots.flags[slot]! & SECOND) !== 0;
       if (sink.isSentAway === true) this.answer(sequence, PublishOutcome.unavailable);
-      else writer.onPublish(this.queue.id, sequence, true, message, (this.slots.flags[slot]! & SECOND) !== 0);
+      else writer.onPublish(this.queue.id, sequence, !mustStore, message, isSecond);
     });
   }
 

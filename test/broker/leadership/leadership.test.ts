@@ -5,6 +5,7 @@ import type { ReplicatedQueueLog } from '../../../cluster/replicas/replicated-qu
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
 import { Leadership } from '../../../node/broker/leadership/leadership.ts';
 import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
+import { FormerRefusals } from '../../../node/broker/queue/settings/can-refuse.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 
 /** Returns a leader whose log has a message of epoch 2 at position 5. */
@@ -21,7 +22,7 @@ function led(claimed: string[]): Leadership {
       done();
     },
   } as unknown as ReplicatedQueueLog;
-  return new Leadership(queue, leader, log, { set: () => {} }, [['a', 'up']]);
+  return new Leadership(queue, leader, log, { set: () => {} }, new FormerRefusals(), [['a', 'up']]);
 }
 
 test('of several claims for one position, the one that matches the log wins, in any order', () => {

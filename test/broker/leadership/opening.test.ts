@@ -10,6 +10,7 @@ import type { DeadlineItem } from '../../../node/broker/base/deadlines.ts';
 import type { Carrier } from '../../../node/broker/calls/carrier.ts';
 import { Leadership } from '../../../node/broker/leadership/leadership.ts';
 import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
+import { FormerRefusals } from '../../../node/broker/queue/settings/can-refuse.ts';
 import { NO_WORK_SETTINGS } from '../../../node/broker/queue/settings/work-settings.ts';
 import type { LeaderSideHolder } from '../../../node/broker/serving/leader-side-holder.ts';
 import { LeaderSidePeer, type LeaderSidePeerContext } from '../../../node/broker/serving/leader-side-peer.ts';
@@ -62,7 +63,8 @@ class Opening {
       },
     } as unknown as ReplicatedQueueLog;
     const deadlines = { set: (item: DeadlineItem, atMs: number) => (item.deadlineAtMs = atMs) };
-    this.led = new Leadership(queue, { epoch: 2, inheritance: {} } as unknown as LeaderLog, log, deadlines, [
+    const leader = { epoch: 2, inheritance: {} } as unknown as LeaderLog;
+    this.led = new Leadership(queue, leader, log, deadlines, new FormerRefusals(), [
       ['b', 'up'],
       ['c', 'up'],
     ]);

@@ -10,6 +10,7 @@ import { Leadership } from '../../../node/broker/leadership/leadership.ts';
 import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
 import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
+import { FormerRefusals } from '../../../node/broker/queue/settings/can-refuse.ts';
 import { NO_WORK_SETTINGS } from '../../../node/broker/queue/settings/work-settings.ts';
 import { type LeaderSideClients, LeaderSideHolder } from '../../../node/broker/serving/leader-side-holder.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
@@ -34,6 +35,7 @@ test('F2: the next leader accepts a claim only if both epoch and position match 
     { epoch: 3, inheritance: {} } as LeaderLog,
     log as unknown as ReplicatedQueueLog,
     { set() {} } as unknown as Deadlines,
+    new FormerRefusals(),
     [['a', 'up']],
   );
   led.begin(0);

@@ -26,7 +26,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'publishes without an answer are sent again to the next leader (rule 22)',
     file: GATE,
-    from: 'this.publishes.repeat(requests);',
+    from: 'this.publishes.repeat(requests, mustStore);',
     to: '',
     by: { lives: 'brokers' },
   },
@@ -70,6 +70,20 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
     file: 'node/broker/leadership/leadership.js',
     from: 'if (canRefusePublishes(this.queue.settings))',
     to: 'if (false)',
+    by: { test: 'sim/refusals.test.js' },
+  },
+  {
+    name: "the publisher's node remembers a refusing policy that has ended (rule 20)",
+    file: 'node/broker/queue/settings/can-refuse.js',
+    from: 'firstSequence < this.below',
+    to: 'false',
+    by: { test: 'sim/refusals.test.js' },
+  },
+  {
+    name: 'the leader remembers a refusing policy that has ended in its epoch (rule 20)',
+    file: 'node/broker/leadership/leadership.js',
+    from: 'this.refusals.isInThisEpoch',
+    to: 'false',
     by: { test: 'sim/refusals.test.js' },
   },
   {

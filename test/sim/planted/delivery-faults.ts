@@ -116,6 +116,20 @@ export const DELIVERY_FAULTS: readonly PlantedFault[] = [
     by: LONE,
   },
   {
+    name: 'the flag of a pair is committed before its second member is added (rule 63)',
+    file: 'cluster/replication/leader-log.js',
+    from: 'this.nowMs - this.unflaggedSinceMs < PAIR_FLAG_MS_MAX',
+    to: 'false',
+    by: LONE,
+  },
+  {
+    name: 'a replaced leader moves no consumer of a stream back (rule 50)',
+    file: 'node/broker/stream/stream-leader.js',
+    from: 'this.afterProof(find)',
+    to: 'find()',
+    by: { test: 'sim/stream-replays.test.js' },
+  },
+  {
     name: 'a lone leader answers old settles (rule 64)',
     file: 'node/broker/serving/settle-answers.js',
     from: 'this.answer(old)',
