@@ -103,7 +103,7 @@ test('clients that leave while they wait cost no TLS handshake and no login', as
     for (const socket of leaving) socket.destroy();
   });
   release();
-  (await staying).socket.destroy();
+  (await staying).send({ cmd: 'disconnect' });
   await waitFor(() => room.count === 0);
   const handshakeCount = emit.mock.calls.filter((call) => String(call.arguments[0]) === 'connection').length;
   assert.deepEqual([handshakeCount, loginCount() - logins, warning.mock.callCount()], [1, 1, 0]);
