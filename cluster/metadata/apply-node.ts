@@ -17,6 +17,7 @@
  *
  * Source: behaviour 154; docs/architecture, restart; replication rules 17 to 19.
  */
+import { isChecking } from '../../proto/base/invariant.ts';
 import { removeExchange } from './apply-exchange.ts';
 import { removeQueue } from './apply-queue.ts';
 import { type Removal, removeAtOnce } from './apply-removal.ts';
@@ -32,6 +33,7 @@ import {
 } from './election.ts';
 import { FIRST_FEATURE_LEVEL, featureLevelOf, hasFeature, levelOf } from './features.ts';
 import { CLUSTER_KEY } from './keys.ts';
+import { checkNodeInRosters } from './roster-invariants.ts';
 import type { MetadataState } from './state.ts';
 import { cleanSessionQueues } from './subscription-queue.ts';
 
@@ -69,6 +71,7 @@ function* beginLife(
   state.put('nodes', rowOf(node, before, joinedAt));
   if (isAlone) raiseFeatureLevel(state, featureLevel);
   if (before !== null) yield* electAfterRegister(state, node.nodeId);
+  if (isChecking) checkNodeInRosters(state, node.nodeId, 'registered');
 }
 
 /** Returns the reason to refuse the registration, or null. @param before the node's row from its last start */
@@ -154,6 +157,7 @@ export function endLife(state: MetadataState, nodeId: string, incarnation: numbe
 function* markEnded(state: MetadataState, node: NodeDefinition): Removal {
   for (const queue of [...state.queuesByOwner.list(node.nodeId)]) yield* removeQueue(state, queue);
   yield* endTransientCopies(state, node);
+  if (isChecking) checkNodeInRosters(state, node.nodeId, 'ended');
   if (hasFeature(state, 'silent_nodes')) state.put('nodes', { ...node, isUp: false, hasEnded: true });
 }
 
@@ -220,6 +224,7 @@ export function removeNode(state: MetadataState, nodeId: string, isReplaced: boo
   for (const queue of [...state.queuesByOwner.list(nodeId)]) removeAtOnce(removeQueue(state, queue));
   state.remove('nodes', node);
   removeNodeFromQueues(state, node, isReplaced);
+  if (isChecking) checkNodeInRosters(state, nodeId, 'removed');
   return { type: 'ok' };
 }
 

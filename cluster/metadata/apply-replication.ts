@@ -9,6 +9,7 @@
  */
 
 import { count } from '../../proto/base/count-text.ts';
+import { isChecking } from '../../proto/base/invariant.ts';
 import { queueText } from '../../proto/base/resource-text.ts';
 import type { Removal } from './apply-removal.ts';
 import type {
@@ -25,6 +26,7 @@ import { type QueueReplication, type ReplicaDefinition, rowKey } from './definit
 import { electLeader, install, isReplicated, NO_LEADER, put, type ReplicatedDefinition } from './election.ts';
 import { hasFeature, type Tables } from './features.ts';
 import { discCount, needing, withLoss, withRestored } from './missing-copies.ts';
+import { checkDamageReport } from './roster-invariants.ts';
 import type { MetadataState } from './state.ts';
 import { isUp } from './state.ts';
 
@@ -226,6 +228,7 @@ function reportDamage(state: MetadataState, command: ReportDamage): CommandReply
   const mayLeave = belowMinInSync(state, replication, others, replication.minInSync) === null;
   const changes = mayLeave ? { inSync: others, marked } : { marked: [...marked, nodeId] };
   install(state, { ...queue, replication: { ...replication, ...changes } }, leader);
+  if (isChecking) checkDamageReport(state, queue, nodeId);
   return { type: 'ok' };
 }
 

@@ -16,7 +16,7 @@
  * not compare logs.
  */
 
-import { isChecking } from '../../proto/base/invariant.ts';
+import { invariant, isChecking } from '../../proto/base/invariant.ts';
 import { removeQueue } from './apply-queue.ts';
 import { type Removal, removeAtOnce } from './apply-removal.ts';
 import { type NodeDefinition, type QueueDefinition, type QueueReplication, rowKey } from './definitions.ts';
@@ -85,6 +85,10 @@ export function install(state: MetadataState, queue: ReplicatedDefinition, leade
   if (leader === NO_LEADER && queue.leader === NO_LEADER) {
     put(state, queue);
     return;
+  }
+  if (isChecking && replication.marked.includes(leader) && hasFeature(state, 'compared_logs')) {
+    const isCompared = queue.leader === NO_LEADER || replication.inSync.length === 1;
+    invariant(isCompared, 'a member that has restarted leads only after a comparison of the logs (rule 41)');
   }
   putRoster(state, {
     ...queue,

@@ -9,7 +9,9 @@
  *
  * Source: docs/internals/replication.md, rules 44 and 45.
  */
+
 import { count } from '../../proto/base/count-text.ts';
+import { invariant, isChecking } from '../../proto/base/invariant.ts';
 import { canLeadInstead } from '../metadata/apply-replication.ts';
 import { hasFeature } from '../metadata/features.ts';
 import type { ReplicationOptions } from './options.ts';
@@ -94,6 +96,7 @@ export class DamagedCopies {
     copy.replica.dropDamaged({
       isWanted: () => copy.follower?.epoch === epoch,
       onDropped: (lost) => {
+        if (isChecking && !lost.isEmpty) this.checkDropped(copy, lost.first(0));
         this.damaged.delete(copy);
         this.repairCount++;
         this.options.events.warn(
@@ -102,6 +105,15 @@ export class DamagedCopies {
         this.host.wantJoin(copy);
       },
     });
+  }
+
+  private checkDropped({ queue, replica, follower }: QueueCopy, position: number): void {
+    const { nodeId } = this.options.node;
+    const { inSync, marked } = queue.replication;
+    const mayLead = queue.leader === '' || (inSync.includes(nodeId) && !marked.includes(nodeId));
+    invariant(!mayLead, 'a replica that has deleted messages cannot be elected (rule 45)');
+    invariant(follower?.isIdle === true, 'damaged records are deleted before the first join (rule 45)');
+    invariant(replica.isSyncOpen && replica.lacks(position), 'deleted messages are holes of an open sync (rule 45)');
   }
 
   /** Reports the damage to the cluster. Call this periodically. */

@@ -8,7 +8,9 @@
  *
  * Queues with a planned move of a replica are also checked in turn, because they wait for other moves and healthy nodes.
  */
+
 import type { Clock } from '../../proto/base/clock.ts';
+import { invariant, isChecking } from '../../proto/base/invariant.ts';
 import { type MoveLeader, type SetReplicas, together } from '../metadata/commands.ts';
 import { type Change, type QueueDefinition, rowKey } from '../metadata/definitions.ts';
 import { membersOf } from '../metadata/members.ts';
@@ -200,6 +202,11 @@ export class PlacementController implements MetadataListener {
     const { placement, beginning } = this;
     const mayBeginMove = placement.begunMoveCount + beginning.size < REPLICA_MOVES_MAX;
     const step = placement.nextStep(queue, this.secondCopies.withUnfit(queue, nodes), mayBeginMove);
+    if (isChecking && step?.type === 'set-replicas' && step.promoteOnFailure !== 'always') {
+      const removed = membersOf(queue).filter((nodeId) => !step.replicas.includes(nodeId));
+      const isKept = !removed.some((nodeId) => queue.replication?.uncompared?.includes(nodeId));
+      invariant(isKept, 'the controller removes no replica that was not compared (rule 43)');
+    }
     const to = queue.replication?.move?.to;
     if (to === undefined) return step;
     this.planned.add(key);

@@ -18,6 +18,7 @@
  * Source: docs/internals/replication.md, rules 37 to 42, 53.
  */
 
+import { invariant, isChecking } from '../../proto/base/invariant.ts';
 import { resourceText } from '../../proto/base/resource-text.ts';
 import { FrameKind } from '../../proto/peer/frame-kinds.ts';
 import { type ReplicaReportRow, ReplicaReportsFrame } from '../../proto/peer/replica-reports.ts';
@@ -180,6 +181,7 @@ export class Promotions implements FrameHandler {
       const isOver = !queue.isDurable && replication.inSync.length === 0 && !mayReturn;
       return isOver && (areLate || this.haveAllReported(queue, reports)) ? { type: 'delete-queue', ...ref } : null;
     }
+    if (isChecking) this.checkChoice(queue, best, reports, nowMs);
     const { nodeId: to, incarnation, isSyncOpen } = best;
     const uncompared = uncomparedMembers(replication.inSync, reports);
     const command = {
@@ -192,6 +194,29 @@ export class Promotions implements FrameHandler {
       ...(isSyncOpen && hasFeature(view, 'complete_copies') && { isSyncOpen }),
     } as const;
     return uncompared.length === 0 ? command : { ...command, uncompared };
+  }
+
+  private checkChoice(
+    { isDurable, replication: { inSync, minInSync, promoteOnFailure } }: ReplicatedDefinition,
+    best: ReplicaReport,
+    reports: readonly ReplicaReport[],
+    nowMs: number,
+  ): void {
+    const isMember = inSync.includes(best.nodeId);
+    const rivals = reports.filter(({ nodeId }) => !isMember || inSync.includes(nodeId));
+    for (const { isSyncOpen, lastEpoch, last } of rivals) {
+      if (isSyncOpen || (!isDurable && last < 0)) continue;
+      const isAsLong = best.lastEpoch > lastEpoch || (best.lastEpoch === lastEpoch && best.last >= last);
+      invariant(!best.isSyncOpen && isAsLong, 'no complete replica is ahead of the promoted one (rule 38)');
+    }
+    if (isMember) {
+      const mayBeAlone = inSync.length === 1 || minInSync <= 1 || promoteOnFailure === 'always';
+      invariant(rivals.length >= 2 || mayBeAlone, 'two members are compared before one is promoted (rule 42)');
+      return;
+    }
+    invariant(isDurable || best.last >= 0, 'an empty replica of a queue that is not durable never leads (rule 53)');
+    const mayConfirm = inSync.some((nodeId) => !this.options.liveness.isSilent(nodeId, nowMs));
+    invariant(!mayConfirm, 'the leases of all members have ended before another replica leads (rule 39)');
   }
 
   /** Returns the member of the in-sync set to promote, or null (rule 42). */

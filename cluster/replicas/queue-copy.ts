@@ -193,9 +193,14 @@ export class QueueCopy implements LeaderOutput {
   }
 
   private readableLast(): number {
-    const { host, follower } = this;
+    const { host, follower, replica } = this;
     const isSound = !host.damaged.has(this) && host.health.severityOf(host.nodeId) === Severity.none;
-    return isSound && follower !== null ? follower.readableLast : -1;
+    const last = isSound && follower !== null ? follower.readableLast : -1;
+    if (isChecking && last >= 0) {
+      const isWhole = last <= Math.min(replica.watermark, replica.stored) && replica.holes.isEmpty;
+      invariant(isWhole, 'consumers read only what is committed and stored here (rule 50)');
+    }
+    return last;
   }
 
   /** Ends the current role. Nothing is accepted or answered until the next one begins. */

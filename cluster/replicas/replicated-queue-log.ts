@@ -546,6 +546,7 @@ export class ReplicatedQueueLog implements QueueLog, LogPositions, CommitListene
   }
 
   private placeBarriers(): void {
+    if (isChecking) invariant(this.settling.length === 0, 'the answer to a settle waits for its operation (rule 33)');
     if (this.purging.length === 0) this.barriers.place(this.leader.nextPosition - 1, this.leader.watermark);
   }
 

@@ -7,6 +7,7 @@
  * A request without ranges is a receipt. A follower sends one before its first request, and then one for each answer
  * that it has written. Followers before release 0.6.0 send none, so their answers leave the window when they are sent.
  */
+import { invariant, isChecking } from '../../proto/base/invariant.ts';
 import { encodeFrame, ReplicationKind } from '../../proto/peer/replication-frames.ts';
 import type { StoredEntry } from '../../storage/replicas/replica-store.ts';
 import type { FollowerFeed } from './follower-feed.ts';
@@ -115,6 +116,10 @@ class Transfer implements WindowUser, LogReader {
   }
 
   resume(): void {
+    if (isChecking) {
+      const bytes = this.unwritten.reduce((sum, one) => sum + one, this.isReading ? this.readBytes : 0);
+      invariant(bytes === this.bytes, 'a transfer has its unwritten answers and its read in the window');
+    }
     const isReady = !this.isReading && this.feed.fetches.length > 0 && this.bytes < TRANSFER_BYTES_MAX;
     if (isReady) this.window.wait(this);
     else this.window.run();
@@ -123,6 +128,7 @@ class Transfer implements WindowUser, LogReader {
   onRoom(): void {
     const { nodeId, fetches, isWithheld } = this.feed;
     if (this.isOver || isWithheld || !this.source.links.canSend(nodeId, this.source.sender)) return;
+    if (isChecking) invariant(!this.isReading && this.bytes < TRANSFER_BYTES_MAX, 'a transfer keeps to its share');
     this.isReading = true;
     this.count(this.readBytes);
     this.source.reads.add(this, fetches[0]!, fetches[1]!, this.readBytes, null);

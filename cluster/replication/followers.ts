@@ -44,6 +44,8 @@ export class Followers {
     if (isChecking) {
       invariant(replica.watermark >= provenCommitted(replica, join), 'a join is answered after its proof (rule 24)');
       invariant(next >= replica.tail.first, 'the operations that follow an answer are in memory (rule 23)');
+      const isSync = frames[0]![0] === ReplicationKind.sync;
+      invariant(!isWithheld || isSync, 'a full replica learns of deletions by a diff sync (rule 49)');
     }
     const { feedId: number, incarnation, assignment } = join;
     const feed = new FollowerFeed(nodeId, replica.queueId, role.epoch, number, incarnation, assignment, next);

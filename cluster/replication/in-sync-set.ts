@@ -111,19 +111,23 @@ export class InSyncSet {
       added: added.map(({ nodeId, incarnation, assignment }) => ({ nodeId, incarnation, assignment })),
       ...(loneAt >= 0 && { loneAt }),
     };
-    if (isChecking) this.checkProposal(kept);
+    if (isChecking) this.checkProposal(kept, healthOf);
     this.isProposalOpen = true;
     this.remember(change);
     return change;
   }
 
-  private checkProposal(kept: readonly ReplicaRole[]): void {
+  private checkProposal(kept: readonly ReplicaRole[], healthOf: (nodeId: string) => ReplicaHealth): void {
     const discCount = kept.filter(({ isDisc }) => isDisc).length;
     for (const replica of this.role.replicas) {
       if (!this.isMember(replica.nodeId) || kept.includes(replica)) continue;
       invariant(replica.nodeId !== this.self, 'the leader stays a member (rule 14)');
       invariant(!replica.isDisc || discCount >= this.role.minInSync, 'the set keeps its minimum size (rule 11)');
       invariant(!this.isExpectedBack(replica.nodeId) || kept.length > 1, 'the set keeps its second copy (rule 55)');
+      if (healthOf(replica.nodeId) === ReplicaHealth.lost) continue;
+      const severity = this.nodes.severityOf(replica.nodeId);
+      const hasBetter = kept.some(({ nodeId }) => this.nodes.severityOf(nodeId) < severity);
+      invariant(hasBetter, 'a member that answers leaves only in favour of a healthier one (rule 48)');
     }
   }
 

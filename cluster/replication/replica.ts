@@ -302,6 +302,10 @@ export class Replica implements ReplicaLogListener {
     if (cut < this.last) this.truncate(cut);
     diff.advance(this, live, until, this.last);
     const { wanted, plan } = diff;
+    if (isChecking) {
+      const again = PositionSet.intersection(this.present(this.last).cursor(), wanted);
+      invariant(again.isEmpty, 'a sync fetches no message that the replica has (rule 29)');
+    }
     this.adoptHistory(answer.history, until);
     this.publishers.replace(answer.publishers);
     for (const operation of this.tail.operationsAbove(until)) this.publishers.append(operation);

@@ -33,6 +33,7 @@ export class SyncWindow {
   /** Counts bytes that enter the window, or leave it if the number is negative. */
   add(bytes: number): void {
     this.bytes += bytes;
+    if (isChecking) invariant(this.bytes >= 0, 'a receipt frees only bytes that were sent');
     this.hasMoved = true;
   }
 

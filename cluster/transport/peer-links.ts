@@ -17,7 +17,7 @@
 
 import type { Socket } from 'node:net';
 import type { Clock } from '../../proto/base/clock.ts';
-import { invariant } from '../../proto/base/invariant.ts';
+import { invariant, isChecking } from '../../proto/base/invariant.ts';
 import type { TurnQueue } from '../../proto/base/turn-queue.ts';
 import { FRAME_HEADER_BYTES, FRAME_KIND_FIRST } from '../../proto/peer/frame-kinds.ts';
 import { headOf, type OutgoingFrame } from '../../proto/peer/split-frame.ts';
@@ -375,6 +375,7 @@ export class PeerLinks implements PeerNetwork, LinkHost {
     const isRefused = before !== undefined && before.card.processId !== processId;
     before?.end('replaced', `a new link with ${name} replaces the previous one`, { isRefused });
     if (!link.isOpen || this.isStopped) return;
+    if (isChecking) invariant(!this.linkByNode.has(nodeId), 'a new link begins after the end of the old one (rule 22)');
     this.lastNumber++;
     link.adopt(this.lastNumber);
     this.linkByNode.set(nodeId, link);

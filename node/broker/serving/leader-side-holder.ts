@@ -134,6 +134,7 @@ export class LeaderSideHolder implements ConsumerSink, QueueReplySink {
     this.deliveredCount++;
     if (this.holdsDeliveries) this.held.set(position, epoch);
     const { carrier } = this.clients;
+    if (isChecking) invariant(carrier !== null || this.holdsDeliveries, 'an unsent delivery stays unsettled (rule 58)');
     if (carrier === null) return; // the message is requeued when the next link reports that the client lacks it
     if (isChecking) invariant(this.isAttached, 'a new link gets deliveries after its report (rule 35)');
     const path = carrier.pathOf(this.queue.id, message.bodyBytes);

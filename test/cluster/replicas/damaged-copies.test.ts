@@ -26,7 +26,7 @@ function following({ leader, inSync, marked }: Roles) {
     1000,
   );
   const queue = { leader, epoch: 2, replication: { replicas: ['a', 'b'], inSync, marked } };
-  const copy = { name: 'q', queue, replica, follower: { epoch: 2 } } as unknown as QueueCopy;
+  const copy = { name: 'q', queue, replica, follower: { epoch: 2, isIdle: true } } as unknown as QueueCopy;
   const view = { get: () => ({ featureLevel: 3 }) };
   const options = { node: { nodeId: 'a' }, metadata: { view }, events: { warn: () => {} } };
   const damaged = new DamagedCopies(options as unknown as ReplicationOptions, {

@@ -279,6 +279,8 @@ export class Dispatcher implements BudgetWaiter {
     const { position, lane, epoch } = item;
     const needsCommit = typeRules.waitsForCommit || (settings.groups !== null && item.isPersistent);
     invariant(!needsCommit || !isUncommitted(item), 'this queue delivers only committed messages (rules 8 and 51)');
+    const isEarly = item.message!.isIdempotent && !item.isRedelivered && isUncommitted(item);
+    invariant(!isEarly, 'an idempotent publish waits for its commit, also under a lone bound (rule 64)');
     invariant(position < deliveryBound.below(lane), 'only messages below the bound are delivered (rule 36)');
     invariant(!deliveryBound.isHandingOver, 'a leader that hands over delivers nothing (rule 60)');
     const mayBeSecond = epoch < this.queue.definition.epoch && position < deliveryBound.inherited.below(lane);
