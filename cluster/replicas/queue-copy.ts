@@ -306,8 +306,8 @@ export class QueueCopy implements LeaderOutput {
   private hasNeededSizes(leader: LeaderLog): boolean {
     if (this.sizes !== 'rough') return this.sizes === 'exact';
     const { log } = this.replica;
-    if (log.lanes().every(({ count }) => count === 0)) return true;
-    if (this.host.listener.limitsBytes?.(this.queue.id) !== true || log.watchSurplus?.() !== true) return true;
+    if (log.watchSurplus === undefined || log.lanes().every(({ count }) => count === 0)) return true;
+    if (this.host.listener.limitsBytes?.(this.queue.id) !== true || !log.watchSurplus()) return true;
     this.sizes = 'counting';
     log.whenCounted!(() => {
       if (this.leader !== leader) return;
