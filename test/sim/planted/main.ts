@@ -52,13 +52,14 @@ function noticedBy(number: number, by: Catcher): string | null {
   });
   const said = stderr + stdout; // the report of a test contains its errors
   if (said.includes('has not once')) throw new Error(said.slice(0, 500));
+  const violation = new RegExp(`${VIOLATION_PREFIX}.*`).exec(said)?.[0];
   if ('test' in by) {
     const title = /^ *not ok \d+ - (.*)/m.exec(stdout)?.[1];
-    const violation = new RegExp(`${VIOLATION_PREFIX}.*`).exec(said)?.[0];
     return title === undefined ? null : violation === undefined ? title : `${title}: ${violation}`;
   }
   const found = /^\S+ (?:seed )?(\d+): (.{0,120})/m.exec(stdout);
-  return found === null ? null : `${found[1]} ${'lives' in by ? 'lives' : 'walks'}: ${found[2]}`;
+  if (found === null) return violation ?? null; // a violation inside a promise ends the process
+  return `${found[1]} ${'lives' in by ? 'lives' : 'walks'}: ${found[2]}`;
 }
 
 const random = new Random(Number(values.seed));
