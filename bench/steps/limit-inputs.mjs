@@ -122,16 +122,22 @@ export function inputOperations(stage, part) {
       const request = { count: 10_000, ackmode: 'ack_requeue_false', encoding: 'auto' };
       await api(stage, 'POST', 'queues/%2f/tested-many/get', request);
     },
-    'a transaction of 256 MiB': async () => {
-      await declare('tested-committed');
-      const client = await stage.client();
-      await client.ask(frames.method(1, 90, 10), id.txSelectOk);
-      const message = { routingKey: 'tested-committed', body: Buffer.alloc(60_000), isPersistent: true };
-      client.write(frames.repeat(frames.publish(1, message), part(4400)));
-      await client.ask(frames.method(1, 90, 20), id.txCommitOk);
-      await client.ask(frames.deleteQueue(1, 'tested-committed'), id.deleteOk);
-    },
+    'a transaction of 256 MiB': () => commit(stage, 'tested-committed', 'clients', part(4400)),
+    'a transaction of 256 MiB on the node of the leader': () => commit(stage, 'tested-led', 'leader', part(4400)),
+    'a transaction of 256 MiB that is stored in one piece': () => commit(stage, 'single', 'leader', part(4400)),
   };
+}
+
+async function commit(stage, queue, role, count) {
+  const channel = await stage.channel('leader');
+  await channel.assertQueue(queue);
+  const client = await stage.client(role);
+  await client.ask(frames.method(1, 90, 10), id.txSelectOk);
+  const message = { routingKey: queue, body: Buffer.alloc(60_000), isPersistent: true };
+  client.write(frames.repeat(frames.publish(1, message), count));
+  await client.ask(frames.method(1, 90, 20), id.txCommitOk);
+  const { messageCount } = await channel.deleteQueue(queue);
+  if (messageCount !== count) throw new Error(`${queue} had ${messageCount} of ${count} messages`);
 }
 
 export function protocolOperations(stage, part) {

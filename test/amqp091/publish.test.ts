@@ -290,15 +290,38 @@ test('tx: messages that may be stored are committed in one turn, so that they re
   assert.equal(publisher.published.length, COMMITTED_PER_TURN_MAX * 2);
 });
 
-async function uncommitted(count: number) {
+test('tx: many megabytes are committed over several turns, unless they can be stored in one piece', async () => {
+  const replication = { replicas: [{ nodeId: 'a' }, { nodeId: 'b' }] };
+  const cases = [
+    ['transient', false, { isLed: true, definition: { replication: null } }, 2],
+    ['on another node', true, { isLed: false, definition: { replication: null } }, 2],
+    ['replicated', true, { isLed: true, definition: { replication } }, 2],
+    ['only here', true, { isLed: true, definition: { replication: null } }, 1],
+  ] as const;
+  for (const [name, isStoring, queue, turnCount] of cases) {
+    const { client, publisher } = await uncommitted(200, 'x'.repeat(10_000), 10);
+    publisher.isStoring = isStoring;
+    publisher.targets = [queue as never]; // only the members that a commit reads
+    client.send(1, { name: 'tx.commit' });
+    assert.equal(publisher.published.length === 200, turnCount === 1, name);
+    client.turns.endOne();
+    const numbers = publisher.published.map(({ message }) => Number.parseInt(message.body().toString(), 10));
+    assert.deepEqual(numbers, [...Array(200).keys()], name);
+    assert.equal((await client.names()).at(-1), '1 tx.commit-ok', name);
+  }
+});
+
+async function uncommitted(count: number, padding = '', queueCount = 1) {
   const client = await openClient();
   client.send(1, { name: 'tx.select' });
+  const publisher = client.session.publishers[0]!;
+  publisher.queueCount = queueCount;
   for (let i = 0; i < count; i++) {
-    client.publish(1, String(i));
-    if (i % 1000 === 0) await client.settle();
+    client.publish(1, `${i}${padding}`);
+    if (i % 1000 === 0 || padding !== '') await client.settle();
   }
   await client.settle();
-  return { client, publisher: client.session.publishers[0]! };
+  return { client, publisher };
 }
 
 test('tx: a refused publish makes the commit partial, and tx and confirm mode exclude each other', async () => {

@@ -8,6 +8,7 @@
  * Hot path: a publish with the same exchange and routing key as the previous one allocates only the Message.
  */
 
+import { membersOf } from '../../../cluster/metadata/members.ts';
 import { ReplyCode } from '../../../proto/amqp091/errors.ts';
 import { decodeMethod } from '../../../proto/amqp091/method-codec.ts';
 import { MethodId } from '../../../proto/amqp091/methods.generated.ts';
@@ -19,6 +20,7 @@ import type { PeerBlock } from '../../broker/alarms/peer-alarms.ts';
 import { Refusal } from '../../broker/base/refusal.ts';
 import { type Publisher, type PublisherSink, PublishResult } from '../../broker/front-end/session.ts';
 import { MessageValidator } from '../../broker/publishing/message-validator.ts';
+import type { Queue } from '../../broker/queue/queue.ts';
 import { CachedRoute, RouteCache } from '../../network/input/route-cache.ts';
 import {
   TRANSACTION_OPERATIONS_MAX,
@@ -37,6 +39,8 @@ import { Transaction, type TransactionPublish } from './transaction.ts';
 
 /** Maximum number of a transaction's publishes that are applied per turn, so that they do not block the event loop. */
 export const COMMITTED_PER_TURN_MAX = 4096;
+/** The same for the bytes of their copies, which take about a millisecond for each MiB. */
+export const COMMITTED_BYTES_PER_TURN_MAX = 16 * 1024 * 1024;
 /** Size of the reserved ticket field before exchange and routing key. */
 const TICKET_BYTES = 2;
 /** Size of the fields class, weight and body size, which come before the property flags. */
@@ -347,22 +351,34 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
       this.commitSome(commit, publishes, 0);
       return;
     }
-    const queues = this.publisher.queuesOf(() => {
-      for (const publish of publishes) this.commitOne(commit, publish);
-    });
+    const firstEnd = sliceEnd(publishes, 0, Infinity);
+    let queues = this.publisher.queuesOf(() => this.commitRange(commit, publishes, 0, firstEnd));
+    if (firstEnd < publishes.length) {
+      if (queues?.some(isElsewhere) === true) {
+        this.continueCommit(commit, publishes, firstEnd);
+        return;
+      }
+      const further = this.publisher.queuesOf(() => this.commitRange(commit, publishes, firstEnd, publishes.length));
+      queues = queues && further && [...queues, ...further];
+    }
     const isSingleChange = publishes.length + settles.length <= 1 && (queues?.length ?? 0) <= 1;
     commit.seal(isSingleChange ? null : queues);
   }
 
   /** Continues even if the channel closes meanwhile. */
   private commitSome(commit: Commit, publishes: readonly TransactionPublish[], from: number): void {
-    let next = from;
-    for (let copyCount = 0; next < publishes.length && copyCount < COMMITTED_PER_TURN_MAX; next++) {
-      copyCount += Math.max(1, publishes[next]!.route.queueCount);
-      this.commitOne(commit, publishes[next]!);
-    }
-    if (next === publishes.length) commit.seal(null);
-    else this.channel.host.turn.markDirty(new NextTurn(() => this.commitSome(commit, publishes, next)));
+    const end = sliceEnd(publishes, from, COMMITTED_PER_TURN_MAX);
+    this.commitRange(commit, publishes, from, end);
+    if (end === publishes.length) commit.seal(null);
+    else this.continueCommit(commit, publishes, end);
+  }
+
+  private continueCommit(commit: Commit, publishes: readonly TransactionPublish[], from: number): void {
+    this.channel.host.turn.markDirty(new NextTurn(() => this.commitSome(commit, publishes, from)));
+  }
+
+  private commitRange(commit: Commit, publishes: readonly TransactionPublish[], from: number, end: number): void {
+    for (let i = from; i < end; i++) this.commitOne(commit, publishes[i]!);
   }
 
   private commitOne(commit: Commit, { route, message, isMandatory }: TransactionPublish): void {
@@ -428,4 +444,22 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, UnfinishedO
     const text = `message size ${bodyBytes} is larger than configured max size ${maxMessageBytes}`;
     return preconditionFailed(text, MethodId.basicPublish);
   }
+}
+
+/** Returns the end of the publishes that fit into a turn. */
+function sliceEnd(publishes: readonly TransactionPublish[], from: number, copyCountMax: number): number {
+  let end = from;
+  for (let count = 0, bytes = 0; count < copyCountMax && bytes < COMMITTED_BYTES_PER_TURN_MAX; end++) {
+    const publish = publishes[end];
+    if (publish === undefined) break;
+    const copyCount = Math.max(1, publish.route.queueCount);
+    count += copyCount;
+    bytes += copyCount * publish.message.memoryBytes;
+  }
+  return end;
+}
+
+/** A transaction with a queue on another node, or with a replica there, cannot be stored in one piece. */
+function isElsewhere({ isLed, definition }: Queue): boolean {
+  return isLed === false || membersOf(definition).length > 1;
 }

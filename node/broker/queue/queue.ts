@@ -322,6 +322,8 @@ export interface Queue {
   /** Read it with `behaviourOf`. */
   readonly settings?: { readonly behaviour: Behaviour; readonly consumerTimeoutMs?: number | null };
 
+  /** True if this node leads the queue. */
+  readonly isLed?: boolean;
   /** For operators. Null while the queue has no leader; absent if only this node can lead it. */
   readonly leaderName?: string | null | undefined;
   /** True while the leader's node has no link. Callers then repeat a call for `UNREACHABLE_MS_MAX` (rule 59). */

@@ -185,9 +185,12 @@ export class FakePublisher implements Publisher {
     return this.isStoring;
   }
 
-  queuesOf(publish: () => void): null {
+  /** The result of `queuesOf`. */
+  targets: Queue[] | null = null;
+
+  queuesOf(publish: () => void): Queue[] | null {
     publish();
-    return null;
+    return this.targets;
   }
 
   alarmFor(): null {
