@@ -23,6 +23,8 @@ export interface AdminMethodDefinition {
 }
 
 const serviceName = 'warren.admin.v1.Admin';
+/** Maximum number of texts in a request. Without it, one message could hold two million. */
+export const REQUEST_TEXTS_MAX = 10_000;
 const RPC_LINE = /^ *rpc (\w+) ?\((stream )?(\w+)\) returns \((stream )?(\w+)\)/gm;
 /** All servers and links of a process share the parsed messages, and the code that protobufjs generates for them. */
 let service: protobuf.Service | null = null;
@@ -47,7 +49,7 @@ export function loadAdminMethods(): ReadonlyMap<string, AdminMethodDefinition> {
       requestStream: inStream !== undefined,
       responseStream: outStream !== undefined,
       requestSerialize: (fields) => encode(typeOf(request), fields),
-      requestDeserialize: (bytes) => decode(typeOf(request), bytes),
+      requestDeserialize: (bytes) => decode(typeOf(request), limitedReader(bytes)),
       responseSerialize: (fields) => encode(typeOf(response), fields),
       responseDeserialize: (bytes) => decode(typeOf(response), bytes),
     });
@@ -60,7 +62,19 @@ function encode(type: protobuf.Type, fields: Fields): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-function decode(type: protobuf.Type, bytes: Buffer): Fields {
+/** Counts only texts, because all lists in requests consist of them. */
+function limitedReader(bytes: Buffer): protobuf.Reader {
+  const reader = protobuf.Reader.create(bytes);
+  const readText = reader.string.bind(reader);
+  let count = 0;
+  reader.string = () => {
+    if (++count > REQUEST_TEXTS_MAX) throw new RangeError(`expected at most ${REQUEST_TEXTS_MAX} texts`);
+    return readText();
+  };
+  return reader;
+}
+
+function decode(type: protobuf.Type, bytes: Buffer | protobuf.Reader): Fields {
   return type.toObject(type.decode(bytes), { longs: Number, defaults: true, arrays: true });
 }
 

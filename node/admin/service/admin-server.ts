@@ -5,6 +5,7 @@
  * This module is loaded on demand, because grpc-js slows down the start.
  */
 import type { Socket } from 'node:net';
+import { StringDecoder } from 'node:string_decoder';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import {
   Server,
@@ -358,7 +359,8 @@ function* partsOf(pieces: Iterable<string>): Generator<Fields> {
 
 async function collect(call: AsyncIterable<Fields>): Promise<[json: string, firstPart: Fields]> {
   let firstPart: Fields | null = null;
-  const parts: Buffer[] = [];
+  const decoder = new StringDecoder();
+  const texts: string[] = [];
   let length = 0;
   for await (const fields of call) {
     firstPart ??= fields;
@@ -367,7 +369,7 @@ async function collect(call: AsyncIterable<Fields>): Promise<[json: string, firs
     if (length > definitionsBytesMax) {
       throw new AdminRefusal('bad-definitions', `the file is larger than ${definitionsBytesMax} bytes`);
     }
-    parts.push(part);
+    texts.push(decoder.write(part));
   }
-  return [Buffer.concat(parts).toString('utf8'), firstPart ?? {}];
+  return [texts.join('') + decoder.end(), firstPart ?? {}];
 }

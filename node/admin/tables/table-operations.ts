@@ -51,6 +51,9 @@ import {
   vhostLimitColumns,
 } from './columns.ts';
 
+/** A request may repeat a column, so it could otherwise make rows of any size. */
+export const COLUMNS_MAX = 200;
+
 const sharedColumns = {
   queues: queueColumns,
   consumers: consumerColumns,
@@ -300,6 +303,9 @@ function tableOf<T>(set: ColumnSet<T>, columns: readonly string[], rows: Iterabl
 
 /** @throws AdminRefusal bad-columns */
 function namesOf<T>(set: ColumnSet<T>, columns: readonly string[]): readonly string[] {
+  if (columns.length > COLUMNS_MAX) {
+    throw new AdminRefusal('bad-columns', `${columns.length} info keys, expected at most ${COLUMNS_MAX}`);
+  }
   const unknown = columns.filter((column) => !Object.hasOwn(set.columns, column));
   if (unknown.length > 0) {
     throw new AdminRefusal('bad-columns', `Info key(s) ${unknown.join(',')} are not supported`);

@@ -17,12 +17,14 @@ import {
   type Fields,
   loadAdminMethods,
   messagesOf,
+  REQUEST_TEXTS_MAX,
   textsOf,
 } from '../../../node/admin/admin-codec.ts';
 import { adminStrangers } from '../../../node/admin/reach/admin-strangers.ts';
 import { AdminAuth, adminChallenge, tokenLifetimeMs } from '../../../node/admin/service/admin-auth.ts';
 import { AdminServer, usualAdminPort } from '../../../node/admin/service/admin-server.ts';
 import { adminMethods } from '../../../node/admin/service/admin-service.ts';
+import { COLUMNS_MAX } from '../../../node/admin/tables/table-operations.ts';
 import { AdminRefusal } from '../../../node/base/admin-refusal.ts';
 import { LinkFault, NodeRefusal } from '../../../node/cli/admin-link.ts';
 import { GrpcLink } from '../../../node/cli/grpc-link.ts';
@@ -278,4 +280,19 @@ test('a proof is valid once, for one peer and for 30 seconds, and a token is val
   clock.nowMs += tokenLifetimeMs;
   assert.equal(auth.isValid('peer', token), false);
   assert.equal(auth.challenge('peer', Buffer.alloc(15)), null);
+});
+
+test('a request with too many texts is refused', async () => {
+  const link = await open();
+  const setTags = (count: number) => link.call('SetUserTags', { name: 'u', tags: Array(count).fill('') });
+  await setTags(REQUEST_TEXTS_MAX - 1);
+  await assert.rejects(setTags(REQUEST_TEXTS_MAX), /Error deserializing request/);
+  link.close();
+});
+
+test('a list with too many columns is refused', async () => {
+  const { tables } = (await partsOfNode()).admin;
+  const list = (count: number) => tables.list('users', '', Array(count).fill('user'), 'all');
+  assert.equal(list(COLUMNS_MAX).columns.length, COLUMNS_MAX);
+  assert.throws(() => list(COLUMNS_MAX + 1), /201 info keys, expected at most 200/);
 });
