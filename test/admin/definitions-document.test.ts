@@ -61,3 +61,18 @@ test('the values of one item and the number of mistakes are limited', () => {
   const { mistakes } = runAtOnce(readDefinitions(JSON.stringify({ queues: values(VALUES_MAX + 1) }), node));
   assert.equal(mistakes.length, MISTAKES_MAX);
 });
+
+test('comments and trailing commas are removed in steps', () => {
+  const stepsOf = (text: string) => [...parseDocument(text)].length;
+  const items = '"a//b",'.repeat(100_000);
+  const scanSteps = stepsOf(`{"a":[${items}1]}`) / 2;
+  assert.ok(stepsOf(`//\n{"a":[${items}1,]}`) > 3.5 * scanSteps);
+  assert.ok(stepsOf(`/*${items}*/{}`) > 1.5 * scanSteps);
+  const mixed = `{"a":[${'"a//b", /* "c,] */ [1,], // d\n'.repeat(3000)}/*${LONG}\n${LONG}*/]}`;
+  assert.deepEqual(
+    [...parse(mixed).items('a')],
+    Array(3000)
+      .fill(['a//b', [1]])
+      .flat(),
+  );
+});

@@ -49,7 +49,10 @@ type Cuts = number[];
 /** @throws UnreadableDocument */
 export function* parseDocument(source: string): Steps<DefinitionsDocument> {
   let scan = yield* scanned(source.startsWith('\uFEFF') ? source.slice(1) : source);
-  if (scan.isExtended) scan = yield* scanned(blanked(blanked(scan.text, STRING_OR_COMMENT), STRING_OR_TRAILING_COMMA));
+  if (scan.isExtended) {
+    const withoutComments = yield* blanked(scan.text, STRING_OR_COMMENT);
+    scan = yield* scanned(yield* blanked(withoutComments, STRING_OR_TRAILING_COMMA));
+  }
   const { text, lists, listStarts } = scan;
   if (scan.isExtended) throw notJson(text, scan.position - 1, `unexpected ${text[scan.position - 1]}`);
   const unclosed = scan.openBrackets.at(-1);
@@ -81,8 +84,26 @@ export function documentOfLists(lists: Readonly<Record<string, readonly Json[]>>
 }
 
 /** Replaces the matches that are not strings with spaces, so that all lines and columns stay the same. */
-function blanked(text: string, pattern: RegExp): string {
-  return text.replace(pattern, (found) => (found.startsWith('"') ? found : found.replace(/[^\n]/g, ' ')));
+function* blanked(text: string, pattern: RegExp): Steps<string> {
+  const chunks: string[] = [];
+  let pieces: string[] = [];
+  let copied = 0;
+  let pauseAt = CHUNK_CHARS;
+  for (const { 0: found, index } of text.matchAll(pattern)) {
+    for (let at = index, end = index + found.length; at < end; at += CHUNK_CHARS) {
+      if (!found.startsWith('"')) {
+        const blanks = text.slice(at, Math.min(at + CHUNK_CHARS, end)).replace(/[^\n]/g, ' ');
+        pieces.push(text.slice(copied, at), blanks);
+        copied = at + blanks.length;
+      }
+      if (at < pauseAt) continue;
+      chunks.push(pieces.join(''));
+      pieces = [];
+      pauseAt = at + CHUNK_CHARS;
+      yield;
+    }
+  }
+  return [...chunks, ...pieces, text.slice(copied)].join('');
 }
 
 /** @param list the opening bracket of a list whose syntax is valid */
