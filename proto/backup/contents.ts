@@ -53,8 +53,9 @@ export function decodeMessages(payload: Buffer, addresses: AddressCache): Messag
   return messages;
 }
 
-export function encodeChunks(chunks: readonly Chunk[]): Buffer {
-  return Buffer.concat(chunks.flatMap(({ filter, bytes }) => [Buffer.of(Math.sign(filter.length)), bytes]));
+/** Returns the payload in parts, of which none is large. */
+export function encodeChunks(chunks: readonly Chunk[]): Buffer[] {
+  return chunks.flatMap(({ filter, bytes }) => [Buffer.of(Math.sign(filter.length)), ...partsOf(bytes)]);
 }
 
 export function decodeChunks(payload: Buffer): Run[] {

@@ -10,6 +10,7 @@ import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import { encodeChunks } from '../../../proto/backup/contents.ts';
 import { Coverage, type Frame, FrameKind, FrameWriter } from '../../../proto/backup/frames.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
+import { Slices } from '../../base/slices.ts';
 import { queueNames } from '../../base/words.ts';
 import { Refusal } from '../../broker/base/refusal.ts';
 import type { Cursors } from '../../broker/queue/contents/backup-watches.ts';
@@ -18,7 +19,7 @@ import type { Queue } from '../../broker/queue/queue.ts';
 import { isStream, type Stream } from '../../broker/stream/stream.ts';
 import type { ClusterSurvey } from '../objects/cluster-survey.ts';
 import { Cut } from './cut.ts';
-import { headerOf, isSaved, type SavedTracking, savedQueue } from './header.ts';
+import { headerPieces, isSaved, type SavedTracking, savedQueue } from './header.ts';
 import type { Answers } from './leader-answers.ts';
 import { type Leaders, unavailable } from './leaders.ts';
 import { leftOutNotes } from './left-out.ts';
@@ -95,11 +96,11 @@ export class Backup {
         await cut.watch(unwatched.map((queue) => ({ queue, until: this.sources.get(queue.id)?.until ?? 0 })));
         await this.leaders.checkCluster();
       }
-      const frames = isFirst
-        ? [this.header()]
-        : this.addQueues().map((it) => jsonFrame(FrameKind.queue, 0, savedQueue(it)));
+      const header = isFirst ? this.header() : null;
+      const added = isFirst ? [] : this.addQueues();
       await cut.fix();
-      yield* frames;
+      if (header !== null) yield await headerFrame(header);
+      for (const queue of added) yield jsonFrame(FrameKind.queue, 0, savedQueue(queue));
       for (const source of this.sources.values()) {
         for await (const frame of this.framesOf(source, cut)) {
           yield frame;
@@ -111,13 +112,13 @@ export class Backup {
     }
   }
 
-  private header(): Frame {
+  private header(): Iterable<string> {
     const { view } = this.leaders.parts.metadata;
     if (this.vhost !== null && view.get('vhosts', this.vhost) === null) throw noVhost(this.vhost);
     const vhosts = this.vhost === null ? Array.from(view.rows('vhosts'), ({ name }) => name) : [this.vhost];
     const exchanges = [...view.rows('exchanges')].filter(({ isDurable }) => isDurable);
     this.owners = new Set([...vhosts.map((name) => rowKey(name)), ...exchanges.map((it) => rowKey(it.vhost, it.name))]);
-    return jsonFrame(FrameKind.header, 0, headerOf(view, this.vhost, this.addQueues(true)));
+    return headerPieces(view, this.vhost, this.addQueues(true));
   }
 
   private presentQueues(): Queue[] {
@@ -215,7 +216,12 @@ async function* framesOfStream(stream: Stream, source: Source): AsyncGenerator<F
     if (last === undefined) break;
     offset = last.firstOffset + last.records;
     const count = chunks.reduce((sum, { records }) => sum + records, 0);
-    yield { kind: FrameKind.chunks, queue: source.index, count, payload: encodeChunks(chunks) };
+    yield {
+      kind: FrameKind.chunks,
+      queue: source.index,
+      count,
+      payload: await new Slices().concat(encodeChunks(chunks)),
+    };
   }
   const rowsOf = (table: typeof offsets) => Array.from(table, ([name, value]) => [name, String(value)] as const);
   const tracking: SavedTracking = { offsets: rowsOf(offsets), writers: rowsOf(writers) };
@@ -232,6 +238,16 @@ function inFileOrder(a: QueueDefinition, b: QueueDefinition): number {
   const rankOf = (queue: QueueDefinition): number => (queue.type === 'stream' ? 0 : isInternalQueue(queue) ? 2 : 1);
   if (isInternalQueue(a) && isInternalQueue(b)) return a.name < b.name ? 1 : -1;
   return rankOf(a) - rankOf(b);
+}
+
+async function headerFrame(pieces: Iterable<string>): Promise<Frame> {
+  const slices = new Slices();
+  const parts: Buffer[] = [];
+  for (const piece of pieces) {
+    parts.push(Buffer.from(piece));
+    await slices.pause();
+  }
+  return { kind: FrameKind.header, queue: 0, count: 0, payload: await slices.concat(parts) };
 }
 
 function jsonFrame(kind: number, queue: number, value: object): Frame {

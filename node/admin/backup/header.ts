@@ -5,9 +5,10 @@ import { INTERNAL_QUEUE_PREFIX } from '../../../cluster/metadata/internal-queue.
 import { CLUSTER_KEY } from '../../../cluster/metadata/keys.ts';
 import { JOURNAL_PREFIX, type SavedSession, savedSessions } from '../../../cluster/metadata/subscription-queue.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { definitionsText } from '../../../proto/amqp091/definitions-json.ts';
 import { KEYED_ID_MIN, RESTORED_ID_MIN } from '../../../proto/entry/message.ts';
 import { warrenVersion } from '../../base/version.ts';
-import { writeDefinitions } from '../definitions/writer.ts';
+import { listPieces, sectionsOf } from '../definitions/writer.ts';
 import { OPERATOR_POLICY, VHOST_LIMITS } from '../parameters/stored-parameters.ts';
 
 /** Number of publisher ids of one backup. Each new beginning in a queue takes one, see `restore.ts`. */
@@ -74,29 +75,51 @@ export function clusterIdOf(view: MetadataView): string {
 export function listsOfVhost(all: Row, only: string | null): Header['definitions'] {
   const lists: Record<string, readonly Row[]> = {};
   for (const [section, rows] of Object.entries(all)) {
-    if (Array.isArray(rows))
-      lists[section] = rows.filter((row) => only === null || row[section === 'vhosts' ? 'name' : 'vhost'] === only);
+    if (Array.isArray(rows)) lists[section] = rows.filter((row) => isInVhost(section, row, only));
   }
   return lists;
 }
 
-/** @param only a vhost, or null for the whole cluster */
-export function headerOf(view: MetadataView, only: string | null, queues: readonly SavedQueue[]): Header {
-  const isWanted = (vhost: unknown): boolean => only === null || vhost === only;
-  const exported: Row = JSON.parse([...writeDefinitions(view, { isForBackup: true })].join(''));
-  const definitions = listsOfVhost(exported, only);
-  const ofCore = definitions['parameters']!.filter(
-    ({ component }) => component === OPERATOR_POLICY || component === VHOST_LIMITS,
-  );
-  return {
+/**
+ * Returns the JSON of a `Header` in pieces. It has the definitions of the time of this call.
+ * @param only a vhost, or null for the whole cluster
+ */
+export function headerPieces(view: MetadataView, only: string | null, queues: readonly SavedQueue[]): Iterable<string> {
+  const isWanted = ({ vhost }: { readonly vhost: string }): boolean => only === null || vhost === only;
+  const sections = sectionsOf(view, { isForBackup: true });
+  const values: Omit<Header, 'definitions' | keyof typeof lists> = {
     id: RESTORED_ID_MIN + randomInt((KEYED_ID_MIN - RESTORED_ID_MIN) / ATTEMPTS_MAX) * ATTEMPTS_MAX,
     version: warrenVersion,
     createdAt: new Date().toISOString(),
     clusterId: clusterIdOf(view),
-    definitions: { ...definitions, parameters: ofCore },
     hasTypes: true,
-    parameters: [...view.rows('parameters')].filter(({ vhost }) => vhost !== '' && isWanted(vhost)),
-    sessions: savedSessions(view).filter(({ vhost }) => isWanted(vhost)),
+  };
+  const lists = {
+    parameters: [...view.rows('parameters')].filter((row) => row.vhost !== '' && isWanted(row)),
+    sessions: savedSessions(view).filter(isWanted),
     queues: queues.map(savedQueue),
   };
+  const savedText = (section: string, row: Row): string | null => {
+    const isOfPlugin =
+      section === 'parameters' && row['component'] !== OPERATOR_POLICY && row['component'] !== VHOST_LIMITS;
+    return isOfPlugin || !isInVhost(section, row, only) ? null : definitionsText(row);
+  };
+  function* pieces(): Generator<string> {
+    yield `${JSON.stringify(values).slice(0, -1)},"definitions":`;
+    for (const [index, [name, rows]] of sections.entries()) {
+      yield `${index === 0 ? '{' : ','}"${name}":`;
+      yield* listPieces(rows, (row) => savedText(name, row));
+    }
+    yield '}';
+    for (const [name, rows] of Object.entries(lists)) {
+      yield `,"${name}":`;
+      yield* listPieces<object>(rows, (row) => JSON.stringify(row));
+    }
+    yield '}';
+  }
+  return pieces();
+}
+
+function isInVhost(section: string, row: Row, only: string | null): boolean {
+  return only === null || row[section === 'vhosts' ? 'name' : 'vhost'] === only;
 }

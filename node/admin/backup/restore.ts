@@ -15,6 +15,7 @@ import { AddressCache } from '../../../proto/entry/address-cache.ts';
 import { labelOf, setBindingOrder } from '../../../proto/entry/envelope.ts';
 import { KEYED_ID_MIN, type Message } from '../../../proto/entry/message.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
+import { Slices } from '../../base/slices.ts';
 import { count, queueNames, shortened } from '../../base/words.ts';
 import { Refusal } from '../../broker/base/refusal.ts';
 import { LengthLimits } from '../../broker/queue/contents/length-limits.ts';
@@ -60,6 +61,7 @@ export class Restore {
   private readonly isCancelled: () => boolean;
   private readonly options: RestoreOptions;
   private readonly selection: Selection;
+  private readonly slices = new Slices();
   private readonly addresses = new AddressCache();
   /** By the number of the queue in the file. Null if it is not selected. */
   private readonly targets: (Target | null)[] = [];
@@ -137,8 +139,13 @@ export class Restore {
       this.publish(target, loader, decodeMessages(payload, this.addresses));
     } else if (kind === FrameKind.chunks) {
       await loader.drain(WINDOW_BYTES);
-      for (const run of decodeChunks(payload))
-        for (const piece of piecesOf(this.writerName, run)) loader.append(queue, piece);
+      for (const run of decodeChunks(payload)) {
+        await this.slices.pause();
+        for (const piece of piecesOf(this.writerName, run)) {
+          await this.slices.pause();
+          loader.append(queue, piece);
+        }
+      }
     } else {
       await loader.drain(0);
       await this.track(queue, await parsePayload(payload));

@@ -38,14 +38,32 @@ export interface ExportOptions {
   readonly isForBackup?: boolean;
 }
 
+/** A list of the file. Its items are null for the rows that are left out. */
+type Section = readonly [name: string, items: Iterable<Json | null>];
+
 /** Returns the JSON text in pieces. A piece may be empty. */
-export function* writeDefinitions(
+export function* writeDefinitions(view: MetadataView, options: ExportOptions = {}): Generator<string> {
+  const sections = sectionsOf(view, options);
+  const product = { rabbitmq_version: rabbitmqVersion, product_name: 'RabbitMQ', product_version: rabbitmqVersion };
+  const versions = { rabbit_version: rabbitmqVersion, ...(options.vhost === undefined && product) };
+  yield JSON.stringify(versions).slice(0, -1);
+  for (const [name, items] of sections) {
+    yield `,"${name}":`;
+    yield* listPieces(items, definitionsText);
+  }
+  yield '}';
+}
+
+/** Copies the rows at once, and formats them when they are read. Read the sections in their order. */
+export function sectionsOf(
   view: MetadataView,
-  { vhost, hidesCredentials = false, isForBackup = false }: ExportOptions = {},
-): Generator<string> {
+  { vhost, hidesCredentials = false, isForBackup = false }: ExportOptions,
+): readonly Section[] {
   const parameterJson = (row: GlobalParameter): PlainObject => (hidesCredentials ? withoutUriCredentials(row) : row);
-  const section = <Row>(name: string, rows: Iterable<Row>, format: (row: Row) => Json | null) =>
-    sectionPieces(name, [...rows], vhost === undefined ? format : (row) => onlyIn(vhost, format(row)));
+  const section = <Row>(name: string, rows: Iterable<Row>, format: (row: Row) => Json | null): Section => [
+    name,
+    formatted([...rows], vhost === undefined ? format : (row) => onlyIn(vhost, format(row))),
+  ];
   const clusterSections = () => [
     section('users', view.rows('users'), userJson),
     section('vhosts', view.rows('vhosts'), (row) => ({
@@ -57,7 +75,7 @@ export function* writeDefinitions(
     section('global_parameters', globalParameters(view), parameterJson),
   ];
   const topology = new DurableTopology(isForBackup);
-  const sections = [
+  return [
     ...(vhost === undefined ? clusterSections() : []),
     section('parameters', vhostParameters(view), parameterJson),
     section('policies', view.rows('policies'), policyJson),
@@ -65,10 +83,6 @@ export function* writeDefinitions(
     section('exchanges', view.rows('exchanges'), (row) => topology.exchangeJson(row)),
     section('bindings', bindingsInOrder(view), (row) => topology.bindingJson(row)),
   ];
-  const product = { rabbitmq_version: rabbitmqVersion, product_name: 'RabbitMQ', product_version: rabbitmqVersion };
-  yield JSON.stringify({ rabbit_version: rabbitmqVersion, ...(vhost === undefined ? product : {}) }).slice(0, -1);
-  for (const pieces of sections) yield* pieces;
-  yield '}';
 }
 
 /** Returns the bindings of each exchange. An import creates them in this order, so a consistent hash stays the same. */
@@ -79,16 +93,25 @@ function* bindingsInOrder(view: MetadataView): Generator<BindingDefinition> {
   }
 }
 
-function* sectionPieces<Row>(name: string, rows: readonly Row[], format: (row: Row) => Json | null): Generator<string> {
-  let piece = `,"${name}":[`;
+function* formatted<Row>(rows: readonly Row[], format: (row: Row) => Json | null): Generator<Json | null> {
+  for (const row of rows) yield format(row);
+}
+
+/** Returns a JSON list in pieces. It lacks the items that are null, or for which `textOf` returns null. */
+export function* listPieces<Item>(
+  items: Iterable<Item | null>,
+  textOf: (item: Item) => string | null,
+): Generator<string> {
+  let piece = '[';
   let separator = '';
-  for (const [index, row] of rows.entries()) {
-    const json = format(row);
-    if (json !== null) {
-      piece += separator + definitionsText(json);
+  let count = 0;
+  for (const item of items) {
+    const text = item === null ? null : textOf(item);
+    if (text !== null) {
+      piece += separator + text;
       separator = ',';
     }
-    if ((index + 1) % ROWS_PER_PIECE === 0) {
+    if (++count % ROWS_PER_PIECE === 0) {
       yield piece;
       piece = '';
     }
