@@ -184,3 +184,22 @@ test('a protocol chooses the boundaries and types of its messages, even just bef
   const [code] = await once(client, 'close');
   assert.deepEqual([code, ...messages], [1000, ['a', false], ['ä', false], ['bc', true]]);
 });
+
+test('the end of a large message is intact if it was unread when its connection broke', async (context) => {
+  const { open, chunks } = await startPort(context);
+  const { client, socket, tcp } = await open();
+  socket.onLoggedIn?.();
+  const message = Buffer.alloc(70_000, 'warren');
+  const key = Buffer.of(1, 2, 3, 4);
+  const head = Buffer.of(0x82, 0xff, 0, 0, 0, 0, 0, 0, 0, 0, ...key);
+  head.writeUInt32BE(message.length, 6);
+  const frame = Buffer.concat([head, message.map((byte, at) => byte ^ key[at % 4]!)]);
+  tcp.push(frame.subarray(0, -100));
+  await waitFor(() => tcp.readableLength === 0);
+  socket.pause();
+  tcp.push(frame.subarray(-100));
+  tcp.destroy();
+  await once(client, 'close');
+  await waitFor(() => chunks.length > 0);
+  assert.ok(chunks.length === 1 && chunks[0]!.equals(message));
+});

@@ -12,6 +12,7 @@ import type { Accepted } from '../accept/acceptor.ts';
 import { type ClientSocket, type SocketListener, SocketTransport } from '../client-socket.ts';
 import type { TlsSession } from '../tls/tls-session.ts';
 import type { WebSocketEndpoint } from './endpoint.ts';
+import { Unmasker } from './unmasker.ts';
 
 /** RFC 6455, 7.4.1. */
 const CloseCode = { normal: 1000, unsupportedData: 1003 } as const;
@@ -132,13 +133,21 @@ export class WebSocketClient extends SocketTransport implements ClientSocket {
 
   private attach(): void {
     const { webSocket, socket } = this;
+    const unmasker = new Unmasker();
     // These two listeners run before and after `ws` has parsed the chunk.
     socket.prependListener('data', (chunk: Buffer) => {
       this.bufferedBytes += chunk.length;
+      unmasker.push(chunk);
     });
     socket.on('data', (chunk: Buffer) => {
       if (this.allowedBytes !== Infinity) this.allow(this.allowedBytes - chunk.length);
       this.listener?.onBuffered?.(this.bufferedBytes);
+    });
+    // After the close, `ws` would take the unread input without the event 'data', and so past the unmasker.
+    socket.prependListener('close', () => {
+      const listeners = socket.listeners('data');
+      const unread = socket.removeAllListeners('data').read(socket.readableLength);
+      if (unread !== null) for (const listener of listeners) listener.call(socket, unread);
     });
     const onControl = (data: Buffer): void => {
       this.bufferedBytes = Math.max(0, this.bufferedBytes - CONTROL_HEADER_BYTES - data.length);
