@@ -47,7 +47,8 @@ export function hideCredentials(original: string): string {
     : original;
   if (!text.includes('://')) return text;
   // The last @ before the path ends the credentials: an unescaped one may be part of a password.
-  return text.replace(/([a-z][a-z0-9+.-]{0,30}:\/\/)[^\s/?#"'<>]*@/gi, `$1${HIDDEN}@`);
+  // The search begins at the colon, because trying a scheme at every letter is slow in a long text.
+  return text.replace(/:\/\/(?<=[a-z][a-z0-9+.-]{0,30}:\/\/)[^\s/?#"'<>]*@/gi, `://${HIDDEN}@`);
 }
 
 /** Like `hideCredentials`, for the value of a setting. Also hides the query of a URL, which often contains an API key. */

@@ -45,6 +45,8 @@ test('credentials in URIs are hidden, everything else of a text stays', () => {
     ],
     ['amqp://alice:p@ss@host', 'amqp://***@host'],
     ['http://host/path@2', 'http://host/path@2'],
+    ['1://a@b c://d@e', '1://a@b c://***@e'],
+    [`${'a'.repeat(40)}://b@c`, `${'a'.repeat(40)}://***@c`],
     ['alice@example.com', 'alice@example.com'],
   ] as const;
   for (const [text, hidden] of cases) assert.equal(hideCredentials(text), hidden);
