@@ -15,6 +15,11 @@ import { isReadable } from '../../broker/base/readable-properties.ts';
 /** Maximum size of one header. It keeps an event within a usual frame, and below `TABLE_VALUES_MAX` values. */
 const HEADER_BYTES_MAX = 16_000;
 
+/** More arguments never fit into a header, because each takes at least 16 bytes. */
+const ARGUMENTS_MAX = HEADER_BYTES_MAX / 16;
+/** A value that `event` omits. */
+const TOO_LARGE: FieldValue = { t: 'S', v: ' '.repeat(HEADER_BYTES_MAX + 1) };
+
 export interface BrokerEvent {
   readonly key: string;
   readonly headers: FieldTable;
@@ -59,6 +64,7 @@ export function plain(value: unknown): FieldValue {
 
 /** Returns a list with one text per argument: `{<<"x-max-length">>,byte,5}`. */
 export function argumentsOf(table: FieldTable): FieldValue {
+  if (table.length > ARGUMENTS_MAX) return TOO_LARGE;
   return texts(
     hiddenFields(table).map(
       ([name, value]) => `{${formatField({ t: 'S', v: name })},${fieldTypeName(value)},${formatField(value)}}`,

@@ -20,7 +20,7 @@ import {
   type UncheckedTrace,
 } from './trace.ts';
 import { FILE_SUFFIX, TraceDirectory } from './trace-directory.ts';
-import { formatRecord, matchesTopic } from './trace-record.ts';
+import { matchesTopic, RecordFormatter } from './trace-record.ts';
 
 /** Maximum number of running traces. Each trace formats every matching message on the event loop. */
 export const TRACES_MAX = 16;
@@ -41,6 +41,7 @@ interface RunningTrace extends FirehoseTap {
 export class LocalTraces implements NodeTraces {
   private readonly parts: TraceParts;
   private readonly directory: TraceDirectory;
+  private readonly formatter: RecordFormatter;
   /** The running traces by file name, so that traces of different vhosts never share a file. */
   private readonly running = new Map<string, RunningTrace>();
   private readonly unsubscribe: () => void;
@@ -54,6 +55,7 @@ export class LocalTraces implements NodeTraces {
       throw new AdminRefusal('invalid', 'this node has no data directory: set tracing.dir');
     }
     this.parts = parts;
+    this.formatter = new RecordFormatter(parts.nodeName);
     this.directory = new TraceDirectory(traceDirectory ?? join(dataDir, 'traces'), traceBytesMax, (name, lost, error) =>
       this.onWriteFault(name, lost, error),
     );
@@ -121,12 +123,12 @@ export class LocalTraces implements NodeTraces {
 
   private record(running: RunningTrace, traced: TracedMessage): void {
     const { trace, fileName } = running;
-    const { nodeName, clock, log } = this.parts;
+    const { clock, log } = this.parts;
     if (!matchesTopic(trace.pattern, traced.key)) return;
     const isAccepted =
       !running.isFailed &&
       this.directory.hasRoom &&
-      this.directory.append(fileName, formatRecord(trace, traced, nodeName, clock.wallMs()));
+      this.directory.append(fileName, this.formatter.format(trace, traced, clock.wallMs()));
     if (isAccepted) return;
     running.dropped++;
     if (running.dropped > 1) return;

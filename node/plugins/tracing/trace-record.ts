@@ -16,25 +16,47 @@ const NEW_LINE = Buffer.from('\n');
 export function matchesTopic(pattern: string, key: string): boolean {
   const words = key.split('.');
   // reached[n]: the parts of the pattern so far can match exactly the first n words.
-  let reached = [true, ...words.map(() => false)];
+  const reached = new Array<boolean>(words.length + 1).fill(false);
+  reached[0] = true;
   for (const part of pattern.split('.')) {
     const first = reached.indexOf(true);
     if (first === -1) return false;
-    reached = reached.map((_, n, before) =>
-      part === '#' ? n >= first : n > 0 && before[n - 1] === true && (part === '*' || part === words[n - 1]),
-    );
+    if (part === '#') reached.fill(true, first);
+    else {
+      for (let n = words.length; n > first; n--)
+        reached[n] = reached[n - 1]! && (part === '*' || part === words[n - 1]);
+      reached[first] = false;
+    }
   }
-  return reached[words.length] === true;
+  return reached[words.length]!;
 }
 
-/** Returns a record. It shares no memory with the message. */
-export function formatRecord(trace: Trace, traced: TracedMessage, node: string, wallMs: number): Buffer {
+/** Makes the records of all traces of a node. */
+export class RecordFormatter {
+  /** The part before the payload, which all traces of one format share. */
+  private readonly heads = { text: new WeakMap<TracedMessage, Buffer>(), json: new WeakMap<TracedMessage, Buffer>() };
+  private readonly node: string;
+
+  constructor(node: string) {
+    this.node = node;
+  }
+
+  /** Returns a record. It shares no memory with the message. */
+  format({ format, payloadBytesMax }: Trace, traced: TracedMessage, wallMs: number): Buffer {
+    const head = this.heads[format].get(traced) ?? Buffer.from(headOf(format, traced, this.node, wallMs));
+    this.heads[format].set(traced, head);
+    const payload = payloadOf(traced.message, payloadBytesMax);
+    if (format === 'text') return Buffer.concat([head, payload, NEW_LINE]);
+    return Buffer.concat([head, Buffer.from(`${payload.toString('base64')}"}\n`)]);
+  }
+}
+
+function headOf(format: Trace['format'], traced: TracedMessage, node: string, wallMs: number): string {
   const { type, identity, channelNumber, message, queues } = traced;
   const timestamp = new Date(wallMs).toISOString().replace('Z', '+00:00');
   const routingKeys = [message.address.routingKey, ...message.extraRoutingKeys];
   const properties = propertiesTable(message);
-  const payload = payloadOf(message, trace.payloadBytesMax);
-  if (trace.format === 'json') {
+  if (format === 'json') {
     const record = {
       timestamp,
       type,
@@ -48,9 +70,8 @@ export function formatRecord(trace: Trace, traced: TracedMessage, node: string, 
       routed_queues: type === 'published' ? queues : 'none',
       routing_keys: routingKeys,
       properties: plainTable(properties),
-      payload: payload.toString('base64'),
     };
-    return Buffer.from(`${JSON.stringify(record)}\n`);
+    return `${JSON.stringify(record).slice(0, -1)},"payload":"`;
   }
   const lines = [
     `\n${'='.repeat(80)}`,
@@ -66,7 +87,7 @@ export function formatRecord(trace: Trace, traced: TracedMessage, node: string, 
     `Properties:   ${formatField({ t: 'F', v: properties })}`,
     'Payload: \n',
   ];
-  return Buffer.concat([Buffer.from(lines.join('\n')), payload, NEW_LINE]);
+  return lines.join('\n');
 }
 
 /** Copies the beginning of the body only, because a body can have hundreds of megabytes. */

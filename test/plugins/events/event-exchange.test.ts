@@ -10,6 +10,8 @@ import type { BrokerOperations } from '../../../node/admin/operations.ts';
 import { WAITING_MAX } from '../../../node/broker/publishing/announcer.ts';
 import { type StartNodeOptions, startNode } from '../../../node/index.ts';
 import { silentLog } from '../../../node/logging/log.ts';
+import { argumentsOf, event } from '../../../node/plugins/events/event.ts';
+import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { TABLE_VALUES_MAX } from '../../../proto/amqp091/field-table-codec.ts';
 import { eventually } from '../../support/wait-for.ts';
 import { startApiNode } from '../management/support/api.ts';
@@ -342,4 +344,12 @@ test('events beyond the limit are dropped, and the log says so', async (context)
   for (let i = 0; i < WAITING_MAX + 2; i++) setAlarm(i % 2 === 0);
   assert.equal(lines.filter((line) => line.includes('messages dropped so far')).length, 1);
   await eventually(String(WAITING_MAX), async () => String((await channel.checkQueue('q')).messageCount));
+});
+
+test('arguments that cannot fit into a header are not formatted', () => {
+  const headersOf = (table: FieldTable) => event('key', { arguments: argumentsOf(table) }).headers;
+  assert.equal(headersOf(Array(700).fill(['', { t: 'l', v: 1 }])).length, 1);
+  assert.equal(headersOf(Array(1000).fill(['', { t: 'l', v: 1 }])).length, 0);
+  const unreadable = new Proxy([], { get: () => assert.fail('an argument was read') });
+  assert.equal(headersOf(Array(1001).fill(unreadable)).length, 0);
 });

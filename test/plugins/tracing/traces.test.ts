@@ -181,3 +181,13 @@ test('patterns match as in a topic exchange', () => {
     assert.equal(matchesTopic(pattern, key), expected, pattern);
   }
 });
+
+test('traces of one format share the work for a message, and keep their own limit of the payload', async (context) => {
+  const { api, publish, read } = await start(context);
+  for (const bytes of [1, 2, 3]) await api.ok('PUT', `/api/traces/%2F/t${bytes}`, { ...ALL, max_payload_bytes: bytes });
+  const stringify = context.mock.method(JSON, 'stringify');
+  await publish('hello');
+  assert.equal(stringify.mock.calls.filter(({ result }) => result?.includes('"routed_queues"')).length, 1);
+  const payloads = await Promise.all([1, 2, 3].map(async (bytes) => JSON.parse(await read(`t${bytes}.log`)).payload));
+  assert.deepEqual(payloads.map(atob), ['h', 'he', 'hel']);
+});
