@@ -29,7 +29,9 @@ export class Scopes {
   /** Scopes of other forms are ignored. */
   constructor(scopes: readonly string[], claims: Claims) {
     this.tags = scopes.filter((scope) => scope.startsWith('tag:')).map((scope) => scope.slice('tag:'.length));
-    const compile = (pattern: string): Wildcard => new Wildcard(pattern, claims);
+    const compiled = new Map<string, Wildcard>();
+    const compile = (pattern: string): Wildcard =>
+      compiled.get(pattern) ?? compiled.set(pattern, new Wildcard(pattern, claims)).get(pattern)!;
     for (const scope of scopes) {
       const match = /^(configure|write|read):([^/]*)\/([^/]*)(?:\/([^/]*))?$/.exec(scope);
       if (match === null) continue;
@@ -57,23 +59,35 @@ export class Scopes {
 
 /** A pattern with `*`. Matching never backtracks. */
 export class Wildcard {
-  /** The texts between the stars, each split at `{vhost}`. */
-  private readonly parts: readonly (readonly string[])[];
+  /** The texts between the stars, as lists where they are split at `{vhost}`. */
+  private readonly parts: readonly (string | readonly string[])[];
+  /** No shorter text can match. A claim can make the parts very long. */
+  private readonly lengthMin: number;
 
   constructor(pattern: string, claims: Claims) {
+    if (!/[{%]/.test(pattern)) {
+      this.parts = pattern.split('*');
+      this.lengthMin = 0;
+      return;
+    }
+    // Unlike `replace`, the operator + does not copy a claim for each of its uses.
     const expand = (text: string): string =>
-      text.replace(/\{([^{}]+)\}|[^{]+/g, (written, name: string | undefined) => {
+      [...text.matchAll(/\{([^{}]+)\}|[^{]+|\{/g)].reduce((expanded, [written, name]) => {
         const value = name === undefined ? null : claims[decodePercent(name)];
-        return typeof value === 'string' ? value : decodePercent(written);
-      });
-    this.parts = pattern.split('*').map((part) => part.split('{vhost}').map(expand));
+        return expanded + (typeof value === 'string' ? value : decodePercent(written));
+      }, '');
+    const parts = pattern.split('*').map((part) => part.split('{vhost}').map(expand));
+    this.parts = parts.map((texts) => (texts.length === 1 ? texts[0]! : texts));
+    this.lengthMin = parts.flat().reduce((sum, text) => sum + text.length, 0);
   }
 
   matches(subject: string, vhost: string): boolean {
+    if (subject.length < this.lengthMin) return false;
     const last = this.parts.length - 1;
     let at = 0;
     for (let index = 0; index <= last; index++) {
-      const part = this.parts[index]!.join(vhost);
+      const texts = this.parts[index]!;
+      const part = typeof texts === 'string' ? texts : texts.join(vhost);
       const found = index === last ? subject.length - part.length : subject.indexOf(part, at);
       if (found < at || (index === 0 && found !== 0) || !subject.startsWith(part, found)) return false;
       at = found + part.length;

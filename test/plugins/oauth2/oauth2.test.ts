@@ -135,6 +135,8 @@ test('a scope allows what its patterns match, and the values of variables match 
     ['read:*/x/eu.*', 'x', 'eux1', false],
     ['read:*/{vhost}{sub}', '/*', null, true],
     ['read:*/{sub}', 'any', null, false],
+    ['read:*/{sub}*{sub}', '**', null, true],
+    ['read:*/{sub}*{sub}', '*', null, false],
     ['read:*', 'any', null, false],
   ];
   for (const [scope, name, routingKey, isAllowed] of cases) {
