@@ -6,14 +6,22 @@ const SLICE_MS = 2;
 const STEP_COUNT = 250;
 
 /**
- * Returns a wait function for `Slices`. It resumes only one caller per turn of the event loop, so that turns stay short
- * with many callers.
+ * Returns a wait function for `Slices`. It resumes its callers one after the other, so that turns of the event loop stay
+ * short with many callers.
+ * @param sharedMs further callers are resumed in the same turn until this time has passed
  */
-export function takingTurns(): () => Promise<void> {
+export function takingTurns(sharedMs = 0): () => Promise<void> {
   let last = Promise.resolve();
+  let endsMs = 0;
   return () => {
-    last = last.then(() => nextTurn());
-    return last;
+    const resumed = last.then(async () => {
+      if (performance.now() < endsMs) return;
+      await nextTurn();
+      endsMs = performance.now() + sharedMs;
+    });
+    // A tick comes after all microtasks, and so after the work of the caller.
+    last = resumed.then(() => new Promise((resolve) => process.nextTick(resolve)));
+    return resumed;
   };
 }
 

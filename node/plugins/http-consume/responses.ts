@@ -73,6 +73,7 @@ async function* unsentMessages(
 ): AsyncGenerator<Buffer> {
   const format = { encoding, bodyBytesMax: Infinity };
   let text = '';
+  if (turn.isOver) await turn.pause();
   for (let { next } = consumer, before = framing.first; next !== null; next = consumer.next, before = framing.before) {
     const { lease } = next;
     const message = withPlainBody(next.message);
@@ -94,7 +95,7 @@ async function* unsentMessages(
     if (text.length < PIECE_BYTES && !turn.isOver) continue;
     yield counted(consumer, text);
     text = '';
-    await turn.pause();
+    if (consumer.next !== null && turn.isOver) await turn.pause();
   }
   if (text !== '') yield counted(consumer, text);
 }

@@ -28,6 +28,8 @@ const COUNT_NAMES = { stream: 'prefetch', poll: 'count' } as const;
 const ACK_TIMEOUT_MS_MAX = 86_400_000;
 /** Time for clients to read the end of their responses when the node stops. */
 const STOP_MS_MAX = 1000;
+/** Time in one turn for the responses that wait to write. */
+const SHARED_MS = 2;
 
 /** `stream`, `poll` and `settle` reject with a Refusal. They check access to the vhost and the permission to read. */
 export class HttpConsumers {
@@ -38,7 +40,8 @@ export class HttpConsumers {
   private readonly polls = new Map<string, Set<HttpConsumer>>();
   /** The ends of the responses in progress. */
   private readonly responses = new Set<Promise<boolean>>();
-  private readonly nextTurn = takingTurns();
+  /** All responses share each slice, because one message can wake hundreds of them. */
+  private readonly slices = new Slices(takingTurns(SHARED_MS));
   private lastNumber = 0;
   private isStopped = false;
 
@@ -56,7 +59,7 @@ export class HttpConsumers {
     try {
       const consumer = await this.subscribe(request, 'stream');
       this.keepAlive(consumer, request);
-      return eventStream(consumer, request.encoding, new Slices(this.nextTurn));
+      return eventStream(consumer, request.encoding, this.slices);
     } catch (error) {
       const isTemporary = error instanceof Refusal && (error.kind === 'unavailable' || error.kind === 'limit-reached');
       if (isTemporary && lastEventId !== null) return refusedStream(error);
@@ -81,7 +84,7 @@ export class HttpConsumers {
     }
     while (!isCancelled && consumer.state !== 'released') await consumer.changed();
     if (consumer.refusal !== null) throw consumer.refusal;
-    return messageList(consumer, request.encoding, new Slices(this.nextTurn));
+    return messageList(consumer, request.encoding, this.slices);
   }
 
   /** Settles deliveries of any node. Resolves when the queue has stored the result. */
