@@ -1,6 +1,7 @@
 /** A queue with x-message-deduplication: which messages are duplicates, and when a key is free again. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { COLLECTED_PER_TURN } from '../../../node/broker/queue/deduplication/held-keys.ts';
 import { KeyTable } from '../../../node/broker/queue/deduplication/key-table.ts';
 import { MessageKey } from '../../../node/broker/queue/deduplication/message-key.ts';
 import { PublishOutcome, SettleOutcome } from '../../../node/broker/queue/queue.ts';
@@ -259,4 +260,26 @@ test('each word of the hash spreads similar keys as chance would', () => {
   }
   // 20,000 random numbers of 20 bits have about 190 collisions.
   for (const { size } of words) assert.ok(size > 19_740 && size < 19_880, String(size));
+});
+
+test('the keys of held messages are collected in slices, without those that leave meanwhile', (context) => {
+  const bench = new Bench({ policy: {}, limits: { windowBytesMax: 100_000_000, unwrittenBytesMax: 100_000_000 } });
+  const count = 2 * COLLECTED_PER_TURN + 2;
+  for (let i = 0; i < count; i++) bench.send(keyed('q', `${i}`));
+  const { consumer, holder } = bench.subscribe();
+  bench.settle();
+  assert.equal(consumer.deliveries.length, count);
+  bench.setPolicy({ 'message-deduplication': true });
+  const outcomes = [0, count - 2, count - 1].map((key) => bench.send(keyed('q', `${key}`)));
+  const add = context.mock.method(KeyTable.prototype, 'add');
+  bench.turn();
+  assert.equal(add.mock.callCount(), COLLECTED_PER_TURN);
+  add.mock.restore();
+  const { epoch, position } = consumer.deliveries.at(-1)!;
+  bench.queue.settle(holder, epoch, position, SettleOutcome.accept);
+  bench.settle();
+  assert.deepEqual(
+    outcomes.map((outcome) => outcome()),
+    [rejected, rejected, accepted],
+  );
 });

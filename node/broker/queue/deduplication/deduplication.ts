@@ -132,6 +132,7 @@ export class Deduplication implements LogBarrier {
   }
 
   endTurn(): void {
+    this.keys?.collect();
     if (this.hasWaiting) this.serveWaiting();
     if (this.committing.length === 0 && this.unanswered.length > 0) this.awaitCommit();
   }
@@ -140,8 +141,8 @@ export class Deduplication implements LogBarrier {
     const { queue, contents } = this;
     // Messages on their way back from a holder cannot be listed. Their return wakes the queue.
     if (this.keys === null && !this.isReady && !queue.released.isRequeuing) {
-      const held = [...queue.unsettled.all()].flatMap(({ items }) => [...items.values()]);
-      const others = held.concat(contents.outsideLanes());
+      const others = contents.outsideLanes();
+      for (const { items } of queue.unsettled.all()) for (const item of items.values()) others.push(item);
       this.keys = new HeldKeys(queue, this.key, this.keysMax, contents.lanes.all(), others);
     }
     if (!this.isReady) return;

@@ -1,6 +1,6 @@
 /**
  * The keys of the messages that a queue holds. They are not stored: the messages have them. So this object collects them
- * from memory when it is created, and then reads the other messages from the log, in slices.
+ * from memory, and then reads the other messages from the log, both in slices.
  *
  * The log may return a message that has left the queue, if its settle is not applied yet. Its key would stay for ever. So
  * only positions that are still wanted count. Source: replication rule 67.
@@ -13,6 +13,9 @@ import type { ReadyLane } from '../lanes/ready-lane.ts';
 import { KeyTable } from './key-table.ts';
 import type { MessageKey } from './message-key.ts';
 
+/** The messages in memory that one turn examines. */
+export const COLLECTED_PER_TURN = 20_000;
+
 export class HeldKeys {
   readonly table = new KeyTable();
   /** True if a key was left out because the table was full. */
@@ -23,6 +26,10 @@ export class HeldKeys {
   /** By lane: the positions that must still be read. */
   private readonly wanted = new Map<number, PositionSet>();
   private readonly lanes: readonly ReadyLane[];
+  /** The messages in memory that are not examined yet, the next one last. */
+  private readonly uncollected: QueuedMessage[];
+  /** The positions that have left the queue while there were such messages. */
+  private readonly left = new Set<number>();
 
   /** @param others the messages that are outside their lanes, and keep their keys */
   constructor(
@@ -37,11 +44,25 @@ export class HeldKeys {
     this.countMax = countMax;
     this.lanes = lanes;
     for (const { lane, gap } of lanes) this.wanted.set(lane, gap.positions());
-    for (const { lane, position, message } of others.concat(...lanes.map((lane) => lane.list(0, Infinity)))) {
+    this.uncollected = others.concat(...lanes.map((lane) => lane.list(0, Infinity))).reverse();
+    if (this.uncollected.length === 0) this.readNext();
+    else this.collect();
+  }
+
+  /** Call it at the end of each turn of the queue. */
+  collect(): void {
+    const { uncollected, left } = this;
+    if (uncollected.length === 0) return;
+    for (const { lane, position, message } of uncollected.splice(-COLLECTED_PER_TURN).reverse()) {
+      if (left.has(position)) continue;
       if (message === null) this.wanted.get(lane)!.add(position, position);
       else this.add(position, message);
     }
-    this.readNext();
+    if (uncollected.length > 0) this.queue.wake();
+    else {
+      left.clear();
+      this.readNext();
+    }
   }
 
   get isReading(): boolean {
@@ -61,11 +82,13 @@ export class HeldKeys {
 
   remove({ lane, position }: QueuedMessage): void {
     this.table.remove(position);
+    if (this.uncollected.length > 0) this.left.add(position);
     if (this.isReading) this.wanted.get(lane)?.remove(position, position);
   }
 
   /** Ends the reading. */
   stop(): void {
+    this.uncollected.length = 0;
     this.wanted.clear();
   }
 
