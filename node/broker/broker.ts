@@ -235,7 +235,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       deadlines,
       firstReads: new FirstReads(),
       hashSeed,
-      streamReads: new ReadBudget({ clock, deadlines, connections: this.connections }),
+      streamReads: new ReadBudget({ clock, deadlines, connections: this.connections }, turn),
       deliveries: new DeliveryBudget(parts.unsettledMax),
       asideBudget: new AsideBudget(parts.asideMax),
       meters: this.meters,

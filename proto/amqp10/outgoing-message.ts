@@ -130,10 +130,13 @@ export class OutgoingMessage {
   /** Appends the whole payload. */
   writeAll(out: ByteWriter): void {
     const { head, parts } = this;
-    const at = out.reserve(head.at + this.end - this.at);
+    let bytes = head.at + this.end - this.at;
+    let to = out.at + bytes;
+    for (let i = 0; i < parts.length; i++) bytes += parts[i]!.length;
+    const at = out.reserve(bytes);
     out.bytes.set(this.wholeHead(), at);
     copyBytes(out.bytes, at + head.at, this.bytes, this.at, this.end);
-    for (let i = 0; i < parts.length; i++) out.raw(parts[i]!);
+    for (let i = 0; i < parts.length; i++) to += parts[i]!.copy(out.bytes, to);
     this.bytes = NO_BYTES;
     this.parts = NO_PARTS;
   }

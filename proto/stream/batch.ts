@@ -79,7 +79,9 @@ export class BatchBuilder {
   /** Copies an entry and its publishing id. Hot path. */
   copy(bytes: Buffer, idAt: number, start: number, end: number, filterValue: string | null): void {
     const { data, ids } = this;
-    const at = data.reserve(end - start);
+    // The room for the ids is reserved too, because `finish` would otherwise have to copy a large entry again.
+    const at = data.reserve(end - start + (ids === null ? 0 : ids.at + 8));
+    data.at = at + end - start;
     data.bytes.set(new Uint8Array(bytes.buffer, bytes.byteOffset + start, end - start), at);
     if (ids !== null) {
       const to = ids.reserve(8);

@@ -15,7 +15,7 @@ export class ChunkWalk {
   offset: number;
   /** The number of messages in sub-entries that could not be unpacked. */
   skipped = 0;
-  /** The size of the sub-entries that were unpacked. */
+  /** The size of the sub-entries that were unpacked. It counts the packed size if that is larger. */
   unpackedBytes = 0;
   readonly chunk: Chunk;
   private readonly data: Buffer;
@@ -66,7 +66,7 @@ export class ChunkWalk {
     const records = chunkEntryRecords(data, at);
     const isWanted = this.offset + records >= this.from;
     const plain = unpacked !== undefined ? unpacked : isWanted ? unpackSubEntry(data, at) : null;
-    if (isWanted) this.unpackedBytes += plain?.length ?? readU32BE(data, at + 3);
+    if (isWanted) this.unpackedBytes += Math.max(this.at - at, plain?.length ?? readU32BE(data, at + 3));
     if (plain !== null) return this.goTo(plain, 0);
     if (isWanted) this.skipped += records;
     this.offset += records;

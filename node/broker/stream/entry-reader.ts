@@ -1,4 +1,5 @@
 /** Reads whole entries from the log of a stream, and searches it. Cold, except for one call per fetch. */
+import { ByteWriter } from '../../../proto/base/byte-writer.ts';
 import { payloadBytes } from '../../../proto/stream/chunk.ts';
 import {
   ENTRY_HEAD_BYTES,
@@ -60,32 +61,33 @@ export class EntryReader {
    */
   async read(first: number, last: number, bytesMax: number, chunkBytesMax = Infinity): Promise<EntriesRead> {
     const entries: WholeEntry[] = [];
-    let parts: Buffer[] = [];
+    /** The parts of an entry are joined while they are read, so that no step copies all of a large one. */
+    let joined: ByteWriter | null = null;
+    let partCount = 0;
     let next = first;
-    while (next <= last && (next === first || (parts.length > 0 && entries.length === 0))) {
+    while (next <= last && (next === first || (partCount > 0 && entries.length === 0))) {
       const stored = await this.stored(next, last, bytesMax);
       for (const { position, entry } of stored) {
         const head = entry.length === 0 ? null : readEntryHead(entry);
         // A former leader may have failed between two parts, and retention may have removed the first ones.
-        if (head === null || position !== next || head.part !== parts.length) parts = [];
+        if (head === null || position !== next || head.part !== partCount) partCount = 0;
         next = position + 1;
-        if (head === null || head.part !== parts.length) continue;
+        if (head === null || head.part !== partCount) continue;
         const payload = entry.subarray(ENTRY_HEAD_BYTES);
-        if (head.hasMore && head.part === 0 && head.kind === EntryKind.chunk && payloadBytes(payload) > chunkBytesMax) {
-          return { entries, next: position, large: { position, head, payload } };
+        if (head.part === 0) {
+          const chunkBytes = head.hasMore && head.kind === EntryKind.chunk ? payloadBytes(payload) : 0;
+          if (chunkBytes > chunkBytesMax) return { entries, next: position, large: { position, head, payload } };
+          joined = head.hasMore ? new ByteWriter(chunkBytes) : null;
         }
-        parts.push(payload);
+        joined?.raw(payload);
+        partCount++;
         if (head.hasMore) continue;
-        entries.push({
-          position: position - head.part,
-          head,
-          payload: head.part === 0 ? payload : Buffer.concat(parts),
-        });
-        parts = [];
+        entries.push({ position: position - head.part, head, payload: joined?.finish() ?? payload });
+        partCount = 0;
       }
       if (stored.length === 0) next = last + 1;
     }
-    return { entries, next: entries.length > 0 ? next - parts.length : next, large: null };
+    return { entries, next: entries.length > 0 ? next - partCount : next, large: null };
   }
 
   /** Returns the position of the first entry whose key is at least `value`, or `last + 1`. */

@@ -3,11 +3,11 @@
  * of any outcome only frees prefetch, and advances the stored offset if the consumer has one.
  */
 import { PositionSet } from '../../../proto/base/position-set.ts';
-import { type Flushable, TurnStage } from '../../../proto/base/turn-queue.ts';
 import { Refusal } from '../base/refusal.ts';
 import type { CancelReason, ConsumerSink, CreditQuestion, SubscribeRequest } from '../queue/queue.ts';
 import type { StreamConsuming } from '../queue/stream-types.ts';
 import { ChunkWalk, codec } from './chunk-messages.ts';
+import type { TurnTaker } from './consumer-turns.ts';
 import { Cursor } from './cursor.ts';
 import type { LeaderCalls } from './leader-calls.ts';
 import type { Questions } from './questions.ts';
@@ -17,15 +17,16 @@ import { SubEntryLoan, type SubEntryUser } from './sub-entry-loan.ts';
 /** Limits of the work in one turn, including messages that a filter drops. */
 const STEPS_PER_TURN = 2000;
 const BYTES_PER_TURN = 1024 * 1024;
-/** The patterns of a filter may take 128 steps for each byte. */
+/** The number of consumers that may reach these limits in the same turn. */
+const BUSY_PER_TURN = 4;
+/** The limit for all consumers with a filter, whose patterns may take 128 steps for each byte. */
 const FILTERED_BYTES_PER_TURN = 64 * 1024;
 /** Every delivery has this epoch, because an offset never gets another message. */
 const EPOCH = 1;
 const FROM_NOW: StreamConsuming = { start: null, filter: null, matches: null, trackingName: null };
 
-export class MessageConsumer implements ChunkSink, SubEntryUser, Flushable {
-  readonly turnStage = TurnStage.queues;
-  isDirty = false;
+export class MessageConsumer implements ChunkSink, SubEntryUser, TurnTaker {
+  isWoken = false;
   private readonly stream: Stream;
   private readonly calls: LeaderCalls;
   private readonly request: SubscribeRequest;
@@ -138,7 +139,7 @@ export class MessageConsumer implements ChunkSink, SubEntryUser, Flushable {
   }
 
   private wake(): void {
-    this.calls.context.turn.markDirty(this);
+    this.calls.context.streamReads.turns.wake(this);
   }
 
   private get hasRoom(): boolean {
@@ -147,11 +148,13 @@ export class MessageConsumer implements ChunkSink, SubEntryUser, Flushable {
     return this.isOpen && !isLimited && !this.isClosed;
   }
 
-  flush(): void {
-    if (!this.isStarted) return;
-    const bytesMax = this.consuming.matches === null ? BYTES_PER_TURN : FILTERED_BYTES_PER_TURN;
+  takeTurn(): number {
+    if (!this.isStarted) return 0;
+    const isFiltered = this.consuming.matches !== null;
+    const bytesMax = isFiltered ? FILTERED_BYTES_PER_TURN : BYTES_PER_TURN;
     let bytes = 0;
-    for (let steps = 0; this.hasRoom; steps++) {
+    let steps = 0;
+    for (; this.hasRoom; steps++) {
       const walk = this.currentWalk();
       if (walk === null) break;
       if (steps >= STEPS_PER_TURN || bytes >= bytesMax) {
@@ -169,6 +172,7 @@ export class MessageConsumer implements ChunkSink, SubEntryUser, Flushable {
     this.cursor.touch();
     if (this.asked !== null) this.answer(this.asked);
     if (this.watch !== null && !this.isClosed) this.answerWatch(this.watch);
+    return Math.max(steps / STEPS_PER_TURN / BUSY_PER_TURN, bytes / bytesMax / (isFiltered ? 1 : BUSY_PER_TURN));
   }
 
   private currentWalk(): ChunkWalk | null {

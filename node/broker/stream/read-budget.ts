@@ -1,9 +1,11 @@
 /**
- * Bounds the memory that the readers of all streams take on their node. Each reader has a window, which is what it
+ * Bounds the memory and time that the readers of all streams take on their node. Each reader has a window, which is what it
  * fetches ahead. It is small, and grows only while the node has room. Whatever is larger is lent (loans.ts).
  */
 
+import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
 import type { QueueContext } from '../queue/context.ts';
+import { ConsumerTurns } from './consumer-turns.ts';
 import { Loans, type LoansHost } from './loans.ts';
 import type { Fetched } from './questions.ts';
 
@@ -16,9 +18,11 @@ export class ReadBudget {
   readonly chunks: Loans<Fetched>;
   /** Unpacked sub-entries. They have their own room, because a reader keeps its chunk while it waits for one. */
   readonly subEntries: Loans<Buffer>;
+  readonly turns: ConsumerTurns;
   private windowBytes = 0;
 
-  constructor(host: LoansHost) {
+  constructor(host: LoansHost, turn: TurnQueue) {
+    this.turns = new ConsumerTurns(turn);
     this.chunks = new Loans(host);
     this.subEntries = new Loans(host);
   }

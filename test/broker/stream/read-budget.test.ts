@@ -148,8 +148,8 @@ test('a filter passes over a large chunk without fetching it', async () => {
 });
 
 test('the windows of all readers stay within their limit, and the room of a closed one returns', () => {
-  const { clock, connections } = new Scene().two.a.broker;
-  const budget = new ReadBudget({ clock, connections, deadlines: { set() {} } });
+  const { clock, connections, turn } = new Scene().two.a.broker;
+  const budget = new ReadBudget({ clock, connections, deadlines: { set() {} } }, turn);
   const grown = (): number => times(10, String).reduce((bytes) => budget.resize(bytes, 2 * bytes), WINDOW_BYTES_MIN);
   const windows = times(1000, grown);
   assert.ok(windows.reduce((sum, bytes) => sum + bytes - WINDOW_BYTES_MIN, 0) <= WINDOWS_BYTES_MAX);

@@ -255,11 +255,12 @@ export class TestBench {
   private newContext(): StreamContext {
     const firstReads = new FirstReads();
     for (let i = 0; i < this.otherQueues; i++) firstReads.plan(this.clock.nowMs);
+    const turn = new TurnQueue((run) => this.endOfTurn.push(run));
     return {
       clock: this.clock,
       cluster: { nodeTimeoutMs: 1500, hasFeature: () => true, isLeaseCurrent: () => true, nodeIds: () => [] },
       messageTime: { nowMs: () => this.clock.wallMs() },
-      turn: new TurnQueue((run) => this.endOfTurn.push(run)),
+      turn,
       store: this.store,
       streams: { unwrittenBytes: 0, recycle() {} },
       positions: null,
@@ -269,11 +270,14 @@ export class TestBench {
       meters: new BrokerMeters(),
       firstReads,
       hashSeed: 1,
-      streamReads: new ReadBudget({
-        clock: this.clock,
-        deadlines: this.deadlines,
-        connections: { all: () => [].values() },
-      }),
+      streamReads: new ReadBudget(
+        {
+          clock: this.clock,
+          deadlines: this.deadlines,
+          connections: { all: () => [].values() },
+        },
+        turn,
+      ),
       deliveries: new DeliveryBudget(),
       asideBudget: this.options.asideBudget ?? new AsideBudget(),
       limits: { windowBytesMax: 1_000_000, unwrittenBytesMax: 1_000_000, ...this.options.limits },
