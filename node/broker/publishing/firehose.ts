@@ -10,9 +10,10 @@
 
 import { withJoinedData } from '../../../proto/amqp10/plain-body.ts';
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
-import { decodeProperties, encodeProperties } from '../../../proto/amqp091/properties.ts';
-import type { Message } from '../../../proto/entry/message.ts';
+import { encodeTable, TABLE_VALUES_MAX, valuesIn } from '../../../proto/amqp091/field-table-codec.ts';
+import { encodeProperties } from '../../../proto/amqp091/properties.ts';
 import { isReadable } from '../base/readable-properties.ts';
+import { integer, longString, TracedProperties } from '../base/traced-properties.ts';
 import type { Router } from '../topology/router.ts';
 import type { TracedMessage, Vhost } from '../topology/vhost.ts';
 import { ownPublisher } from './own-publisher.ts';
@@ -22,10 +23,13 @@ import { QueueWriter, type QueueWriterContext, UNHEARD_BLOCKED } from './queue-w
 export const TRACE_EXCHANGE = 'amq.rabbitmq.trace';
 /** Maximum length of a list in the headers of a copy that must be shortened. */
 const LISTED_MAX = 1000;
+/** The flags of the properties and the size of the table, which precede the first header. */
+const HEADERS_AT = 6;
 
 export class Firehose {
   private readonly publish: ReturnType<typeof ownPublisher>;
   private readonly nodeName: string;
+  private readonly originals = new TracedProperties(originalOf);
   private isTracing = false;
 
   constructor(context: QueueWriterContext, router: Router, nodeName: string) {
@@ -44,15 +48,21 @@ export class Firehose {
     const exchange = vhost.exchanges.get(TRACE_EXCHANGE);
     if (!vhost.definition.isTracing || exchange === undefined) return;
     this.isTracing = true;
-    this.publish(vhost, exchange, key, propertiesOf(this.headersOf(traced, isRedelivered)), traced.message.body());
+    this.publish(vhost, exchange, key, this.propertiesOf(traced, isRedelivered), traced.message.body());
     this.isTracing = false;
   }
 
-  private headersOf({ type, identity, channelNumber, message, queues }: TracedMessage, isAgain: boolean): FieldTable {
-    return [
+  /**
+   * Encodes the properties of a copy. These properties contain the original headers, and can therefore exceed the limits
+   * of a table. In that case, the original headers are omitted and long lists are cut.
+   */
+  private propertiesOf({ type, identity, channelNumber, message, queues }: TracedMessage, isAgain: boolean): Buffer {
+    const original = this.originals.of(message);
+    const before: FieldTable = [
       ['exchange_name', longString(message.address.exchange)],
       ['routing_keys', list([message.address.routingKey, ...message.extraRoutingKeys])],
-      ['properties', { t: 'F', v: propertiesTable(message) }],
+    ];
+    const after: FieldTable = [
       ['node', longString(this.nodeName)],
       ['vhost', longString(identity.vhost)],
       ['connection', longString(identity.connectionName)],
@@ -60,6 +70,18 @@ export class Firehose {
       ['user', longString(identity.user)],
       type === 'published' ? ['routed_queues', list(queues)] : ['redelivered', integer(isAgain ? 1 : 0)],
     ];
+    if (valuesIn(before) + original.valueCount + valuesIn(after) > TABLE_VALUES_MAX) {
+      return encodeProperties({
+        headers: [...before, ...original.headers, ...after].map(([name, v]) => [name, short(v)]),
+      });
+    }
+    const whole = Buffer.concat([
+      encodeProperties({ headers: before }),
+      original.bytes,
+      encodeTable(after).subarray(4),
+    ]);
+    whole.writeUInt32BE(whole.length - HEADERS_AT, HEADERS_AT - 4);
+    return whole;
   }
 }
 
@@ -68,44 +90,20 @@ function hasRoom({ state, share, isPaused, isStalled }: PublishLine): boolean {
   return state === 'blocked' ? !share.isUsedUp : !(isPaused && isStalled);
 }
 
-/**
- * Encodes the properties of a copy. These properties contain the original headers, and can therefore exceed the limits
- * of a table. In that case, the original headers are omitted and long lists are cut.
- */
-function propertiesOf(headers: FieldTable): Buffer {
-  const whole = encodeProperties({ headers });
-  if (isReadable(whole)) return whole;
-  return encodeProperties({ headers: headers.map(([name, value]) => [name, short(value)]) });
+/** Returns the header `properties` of a copy. Its count of values is infinite if no table can hold it. */
+function originalOf(table: FieldTable) {
+  const headers: FieldTable = [['properties', { t: 'F', v: table }]];
+  const encoded = encodeProperties({ headers });
+  return {
+    headers,
+    bytes: encoded.subarray(HEADERS_AT),
+    valueCount: isReadable(encoded) ? valuesIn(headers) : Infinity,
+  };
 }
 
 function short(value: FieldValue): FieldValue {
   if (value.t === 'A') return { t: 'A', v: value.v.slice(0, LISTED_MAX) };
   return value.t === 'F' ? { t: 'F', v: value.v.filter(([name]) => name !== 'headers') } : value;
-}
-
-/** Returns the properties of a message as a table with RabbitMQ's names. */
-export function propertiesTable(message: Message): FieldTable {
-  const { headers, ...others } = decodeProperties(message.bytes, message.propertiesStart, message.propertiesEnd);
-  const table: (readonly [string, FieldValue])[] = headers === null ? [] : [['headers', { t: 'F', v: headers }]];
-  for (const [key, value] of Object.entries(others)) {
-    if (value === null) continue;
-    const name = key.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
-    table.push([name, typeof value === 'number' || key === 'timestamp' ? integer(value) : longString(value)]);
-  }
-  return table;
-}
-
-/**
- * Returns a number as a field value. RabbitMQ sends all numbers as signed 32-bit integers, even timestamps. Warren uses
- * 64 bits if a number does not fit. Type B is avoided because the Java client 5.0 closes the connection when it gets
- * one.
- */
-function integer(value: number | string): FieldValue {
-  return typeof value === 'number' && value === (value | 0) ? { t: 'I', v: value } : { t: 'l', v: value };
-}
-
-function longString(text: string): FieldValue {
-  return { t: 'S', v: text };
 }
 
 function list(texts: readonly string[]): FieldValue {

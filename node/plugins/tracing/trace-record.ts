@@ -6,7 +6,7 @@
 import { formatField } from '../../../proto/amqp091/erlang-field.ts';
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import { propertiesTable } from '../../broker/publishing/firehose.ts';
+import { TracedProperties } from '../../broker/base/traced-properties.ts';
 import type { TracedMessage } from '../../broker/topology/vhost.ts';
 import type { Trace } from './trace.ts';
 
@@ -35,6 +35,10 @@ export function matchesTopic(pattern: string, key: string): boolean {
 export class RecordFormatter {
   /** The part before the payload, which all traces of one format share. */
   private readonly heads = { text: new WeakMap<TracedMessage, Buffer>(), json: new WeakMap<TracedMessage, Buffer>() };
+  private readonly properties = {
+    text: new TracedProperties((table) => formatField({ t: 'F', v: table })),
+    json: new TracedProperties((table) => JSON.stringify(plainTable(table))),
+  };
   private readonly node: string;
 
   constructor(node: string) {
@@ -43,7 +47,9 @@ export class RecordFormatter {
 
   /** Returns a record. It shares no memory with the message. */
   format({ format, payloadBytesMax }: Trace, traced: TracedMessage, wallMs: number): Buffer {
-    const head = this.heads[format].get(traced) ?? Buffer.from(headOf(format, traced, this.node, wallMs));
+    const head =
+      this.heads[format].get(traced) ??
+      Buffer.from(headOf(format, traced, this.properties[format].of(traced.message), this.node, wallMs));
     this.heads[format].set(traced, head);
     const payload = payloadOf(traced.message, payloadBytesMax);
     if (format === 'text') return Buffer.concat([head, payload, NEW_LINE]);
@@ -51,11 +57,16 @@ export class RecordFormatter {
   }
 }
 
-function headOf(format: Trace['format'], traced: TracedMessage, node: string, wallMs: number): string {
+function headOf(
+  format: Trace['format'],
+  traced: TracedMessage,
+  properties: string,
+  node: string,
+  wallMs: number,
+): string {
   const { type, identity, channelNumber, message, queues } = traced;
   const timestamp = new Date(wallMs).toISOString().replace('Z', '+00:00');
   const routingKeys = [message.address.routingKey, ...message.extraRoutingKeys];
-  const properties = propertiesTable(message);
   if (format === 'json') {
     const record = {
       timestamp,
@@ -69,9 +80,8 @@ function headOf(format: Trace['format'], traced: TracedMessage, node: string, wa
       queue: type === 'received' ? queues[0] : 'none',
       routed_queues: type === 'published' ? queues : 'none',
       routing_keys: routingKeys,
-      properties: plainTable(properties),
     };
-    return `${JSON.stringify(record).slice(0, -1)},"payload":"`;
+    return `${JSON.stringify(record).slice(0, -1)},"properties":${properties},"payload":"`;
   }
   const lines = [
     `\n${'='.repeat(80)}`,
@@ -84,7 +94,7 @@ function headOf(format: Trace['format'], traced: TracedMessage, node: string, wa
     `Exchange:     ${message.address.exchange}`,
     `Routing keys: ${erlangList(routingKeys)}`,
     type === 'published' ? `Routed queues: ${erlangList(queues)}` : `Queue:        ${queues[0]}`,
-    `Properties:   ${formatField({ t: 'F', v: properties })}`,
+    `Properties:   ${properties}`,
     'Payload: \n',
   ];
   return lines.join('\n');
