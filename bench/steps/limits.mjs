@@ -3,6 +3,7 @@
 import { fileOperations } from './limit-files.mjs';
 import { inputOperations, protocolOperations } from './limit-inputs.mjs';
 import { patternOperations } from './limit-patterns.mjs';
+import { serviceOperations } from './limit-services.mjs';
 
 const scene = (title, operationsOf) => ({
   title,
@@ -14,5 +15,6 @@ export const limitScenes = [
   scene('limits of patterns', patternOperations),
   scene('limits of AMQP 0-9-1', inputOperations),
   scene('limits of other protocols', protocolOperations),
+  scene('limits of services', serviceOperations),
   scene('limits of files', fileOperations),
 ];
