@@ -300,8 +300,8 @@ export class QueueCopy implements LeaderOutput {
 
   /**
    * Returns false while the store counts the sizes for a queue with a limit of bytes. A replica learns the size of a settled
-   * message only when it reads its record, which it puts off. A queue that began with these sums would drop confirmed
-   * messages although it is within its limit. Other queues only show the sums, so they do not wait for the disk.
+   * message only when it reads its record, which it puts off. A queue that began with these sums could not apply its
+   * limit to the publishes that have waited for it. Other queues only show the sums, so they do not wait for the disk.
    */
   private hasNeededSizes(leader: LeaderLog): boolean {
     if (this.sizes !== 'rough') return this.sizes === 'exact';

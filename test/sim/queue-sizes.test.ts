@@ -9,7 +9,7 @@ const COUNT = 200;
 const SETTLED = 20;
 
 /** Returns a cluster whose new leader has `COUNT` messages, and has not read the record of the settled ones. */
-async function afterFailover(plan: QueuePlan): Promise<Backlog> {
+async function afterFailover(plan: QueuePlan, meanwhileCount = 0): Promise<Backlog> {
   const life = await Backlog.begin(plan, 0);
   const { world, leader, others } = life;
   const publish = life.publisher(leader, 0, 2, plan.name, BODY_BYTES);
@@ -28,6 +28,7 @@ async function afterFailover(plan: QueuePlan): Promise<Backlog> {
   publish(SETTLED);
   await life.until(() => life.confirmedCount === COUNT + SETTLED);
   leader.kill();
+  if (meanwhileCount > 0) life.publisher(others[0]!, 0, 2, plan.name, BODY_BYTES)(meanwhileCount);
   await world.live(3000);
   return life;
 }
@@ -36,6 +37,12 @@ test('a queue at its limit of bytes drops nothing in a failover', async () => {
   const life = await afterFailover({ ...MIRRORED, arguments: [['x-max-length-bytes', COUNT * BODY_BYTES]] });
   const { ready, readyBytes } = life.reader(life.leader).queue.status();
   assert.deepEqual([ready, readyBytes], [COUNT, COUNT * BODY_BYTES]);
+});
+
+test('a full queue that rejects publishes takes none of those that have waited for its new leader', async () => {
+  const limit = ['x-max-length-bytes', COUNT * BODY_BYTES] as const;
+  const life = await afterFailover({ ...MIRRORED, arguments: [limit, ['x-overflow', 'reject-publish']] }, 50);
+  assert.equal(life.reader(life.leader).queue.status().ready, COUNT);
 });
 
 for (const count of [COUNT, COUNT - 5]) {

@@ -133,8 +133,7 @@ export class Leadership implements DeadlineItem {
   /** Returns whether a repeated publish is already committed, by a previous leader or by this one (rule 20). */
   hasTaken(publisherId: number, sequence: number): boolean {
     // If the queue can reject publishes, a later sequence in the log does not prove that this publish was accepted.
-    if (canRefusePublishes(this.queue.settings)) return false;
-    if (this.refusals.isInThisEpoch) return false;
+    if (canRefusePublishes(this.queue.settings) || this.refusals.isInThisEpoch) return false;
     const { startLast, watermark, mayConfirm } = this.leader;
     const position = this.leader.admit(publisherId, sequence);
     return position >= 0 && (position <= startLast || (position <= watermark && mayConfirm));

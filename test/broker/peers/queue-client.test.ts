@@ -72,16 +72,18 @@ describe('a queue that another node leads', () => {
     assert.deepEqual(onA.bodies, ['2', '3', '4']);
   });
 
-  test('serves the clients of a node that is considered dead but still has a link', async () => {
-    const { two, onA, onB } = await setUp();
-    onB.subscribe();
-    two.settle();
-    two.apply({ type: 'node-down', nodeId: NODE_B, incarnation: 1 });
-    two.settle();
-    onA.publish('1');
-    two.settle();
-    assert.deepEqual(onB.bodies, ['1']);
-  });
+  for (const hasEnded of [false, true]) {
+    test(`serves the clients of a node that counts as ${hasEnded ? 'ended' : 'silent'} but has a link`, async () => {
+      const { two, onA, onB } = await setUp();
+      onB.subscribe();
+      two.settle();
+      two.apply({ type: 'node-down', nodeId: NODE_B, incarnation: 1, ...(hasEnded && { hasEnded }) });
+      two.settle();
+      onA.publish('1');
+      two.settle();
+      assert.deepEqual(onB.bodies, ['1']);
+    });
+  }
 
   test('the body of a large message travels in parts, intact, both ways', async () => {
     const { two, onB } = await setUp();

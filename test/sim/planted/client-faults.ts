@@ -68,7 +68,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a later sequence confirms no publish to a queue that can refuse some (rule 20)',
     file: 'node/broker/leadership/leadership.js',
-    from: 'if (canRefusePublishes(this.queue.settings))',
+    from: 'if (canRefusePublishes(this.queue.settings) || this.refusals.isInThisEpoch)',
     to: 'if (false)',
     by: { test: 'sim/refusals.test.js' },
   },
