@@ -70,16 +70,10 @@ export class Firehose {
       ['user', longString(identity.user)],
       type === 'published' ? ['routed_queues', list(queues)] : ['redelivered', integer(isAgain ? 1 : 0)],
     ];
-    if (valuesIn(before) + original.valueCount + valuesIn(after) > TABLE_VALUES_MAX) {
-      return encodeProperties({
-        headers: [...before, ...original.headers, ...after].map(([name, v]) => [name, short(v)]),
-      });
-    }
-    const whole = Buffer.concat([
-      encodeProperties({ headers: before }),
-      original.bytes,
-      encodeTable(after).subarray(4),
-    ]);
+    const isTooLarge = valuesIn(before) + original.valueCount + valuesIn(after) > TABLE_VALUES_MAX;
+    if (isTooLarge) return encodeProperties({ headers: [...before, ...original.headers, ...after].map(short) });
+    const last = encodeTable(after).subarray(4);
+    const whole = Buffer.concat([encodeProperties({ headers: before }), original.bytes, last]);
     whole.writeUInt32BE(whole.length - HEADERS_AT, HEADERS_AT - 4);
     return whole;
   }
@@ -94,16 +88,13 @@ function hasRoom({ state, share, isPaused, isStalled }: PublishLine): boolean {
 function originalOf(table: FieldTable) {
   const headers: FieldTable = [['properties', { t: 'F', v: table }]];
   const encoded = encodeProperties({ headers });
-  return {
-    headers,
-    bytes: encoded.subarray(HEADERS_AT),
-    valueCount: isReadable(encoded) ? valuesIn(headers) : Infinity,
-  };
+  const valueCount = isReadable(encoded) ? valuesIn(headers) : Infinity;
+  return { headers, bytes: encoded.subarray(HEADERS_AT), valueCount };
 }
 
-function short(value: FieldValue): FieldValue {
-  if (value.t === 'A') return { t: 'A', v: value.v.slice(0, LISTED_MAX) };
-  return value.t === 'F' ? { t: 'F', v: value.v.filter(([name]) => name !== 'headers') } : value;
+function short([name, value]: FieldTable[number]): FieldTable[number] {
+  if (value.t === 'A') return [name, { t: 'A', v: value.v.slice(0, LISTED_MAX) }];
+  return [name, value.t === 'F' ? { t: 'F', v: value.v.filter(([inner]) => inner !== 'headers') } : value];
 }
 
 function list(texts: readonly string[]): FieldValue {

@@ -10,7 +10,6 @@
  */
 
 import type { CacheBudget } from '../../../proto/base/cache-budget.ts';
-import { invariant } from '../../../proto/base/invariant.ts';
 import { resourceText } from '../../../proto/base/resource-text.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import { type Message, NO_KEYS } from '../../../proto/entry/message.ts';
@@ -135,9 +134,8 @@ export class BrokerPublisher implements Publisher {
     return route;
   }
 
-  extraKeysRefusal(route: Route, extraRoutingKeys: readonly string[]): Refusal | null {
+  extraKeysRefusal(route: PublisherRoute, extraRoutingKeys: readonly string[]): Refusal | null {
     for (let i = 0; i < extraRoutingKeys.length; i++) {
-      invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
       const refusal = topicRefusal(this.identity, 'write', route.exchange, extraRoutingKeys[i]!);
       if (refusal !== null) return refusal;
     }
@@ -148,8 +146,7 @@ export class BrokerPublisher implements Publisher {
     return route.generation === this.context.topology.generation;
   }
 
-  publish(route: Route, message: Message, token: number): PublishResult {
-    invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
+  publish(route: PublisherRoute, message: Message, token: number): PublishResult {
     if (!message.isIdempotent) {
       message.publisherId = 0; // a message that is moved still has the publisher of its former queue
       message.sequence = 0;
@@ -164,15 +161,13 @@ export class BrokerPublisher implements Publisher {
     return lines.length === 0 ? this.unroutable(route) : this.writer.write(lines, message, token);
   }
 
-  wouldRoute(route: Route, message: Message | null): boolean {
-    invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
+  wouldRoute(route: PublisherRoute, message: Message | null): boolean {
     if (message === null || route.linesFor(message) !== null) return route.lines?.length !== 0;
     const matches = this.walk(route, message);
     return matches.fault !== null || matches.queues.length + matches.replies.length > matches.copyCount;
   }
 
-  alarmFor(route: Route, message: Message): string | null {
-    invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
+  alarmFor(route: PublisherRoute, message: Message): string | null {
     const { peerAlarms } = this.context;
     if (!peerAlarms.isAny) return null;
     const queues = route.linesFor(message)?.map((it) => it.destination) ?? this.walk(route, message).queues;
@@ -180,8 +175,7 @@ export class BrokerPublisher implements Publisher {
     return peerAlarms.reasonFor(blocked ?? null, true);
   }
 
-  mayStore(route: Route, message: Message): boolean {
-    invariant(route instanceof PublisherRoute, 'a route is used by the publisher that gave it');
+  mayStore(route: PublisherRoute, message: Message): boolean {
     const lines = route.linesFor(message);
     if (lines === null || !this.isCurrent(route)) return true;
     for (const { destination } of lines) {
@@ -227,7 +221,11 @@ export class BrokerPublisher implements Publisher {
       reply.deliver(message);
       this.writer.onReplySent(reply.nodeId);
     }
-    if (route.vhost.isTraced) this.trace(route.vhost, message, lines);
+    if (route.vhost.isTraced) {
+      const { identity, channelNumber } = this;
+      const queues = lines.map((line) => line.destination.queue.definition.name);
+      this.context.firehose.trace(route.vhost, { type: 'published', identity, channelNumber, message, queues });
+    }
     if (lines.length > 0) return this.writer.write(lines, message, token);
     return replies > 0 ? PublishResult.accepted : this.unroutable(route);
   }
@@ -236,12 +234,6 @@ export class BrokerPublisher implements Publisher {
     exchange.unroutable ??= new UnroutableKeys();
     exchange.unroutable.record(address.routingKey, this.context.clock.monotonicMs());
     return PublishResult.unroutable;
-  }
-
-  private trace(vhost: Vhost, message: Message, lines: readonly PublishLine[]): void {
-    const { identity, channelNumber } = this;
-    const queues = lines.map((line) => line.destination.queue.definition.name);
-    this.context.firehose.trace(vhost, { type: 'published', identity, channelNumber, message, queues });
   }
 
   private walk(route: PublisherRoute, message: Message): Matches {

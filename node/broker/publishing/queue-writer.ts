@@ -123,9 +123,8 @@ export class QueueWriter implements LineOwner, Flushable, DeadlineItem, PeerAlar
    * `waitingFor` needs it.
    */
   clear(): boolean {
-    const ending = [...this.lines.values()].findLast(({ destination: { queue, isGone } }) => {
-      return !isGone && queue.waitsForNodes === undefined && queue.definition.owner !== null;
-    });
+    const endsHere = ({ waitsForNodes, definition }: Queue) => waitsForNodes === undefined && definition.owner !== null;
+    const ending = [...this.lines.values()].findLast(({ destination: it }) => !it.isGone && endsHere(it.queue));
     for (const [id, line] of this.lines.entries()) {
       line.isListed = !line.isIdle || line === ending;
       if (!line.isListed) this.lines.delete(id);
@@ -322,11 +321,12 @@ export class QueueWriter implements LineOwner, Flushable, DeadlineItem, PeerAlar
     const what = first?.alarm ?? forReplies;
     if (what !== (block?.what ?? null)) {
       this.block = what === null ? null : { what, sinceMs: block?.sinceMs ?? this.context.clock.wallMs() };
-      if (block === null || what === null)
-        this.memory.usedBytes += what === null ? -CONNECTION_BYTES : CONNECTION_BYTES;
+      if (block === null || what === null) this.memory.usedBytes += (what === null ? -1 : 1) * CONNECTION_BYTES;
       if (what === null || !this.isClosed) sink.onBlocked?.(this.block);
     }
-    if (this.isClosed && this.block === null) this.sink = closedSink(sink);
+    // The sink is replaced, so that waiting messages do not keep a connection in memory.
+    const { ignoresResults = false, isTransactional = false } = sink;
+    if (this.isClosed && this.block === null) this.sink = { ...UNHEARD, ignoresResults, isTransactional };
     this.updateWatch();
   }
 
@@ -389,9 +389,4 @@ function bestEffortInputOf(context: QueueWriterContext, destination: QueueDestin
   const lines = [writer.lineTo(destination)];
   let lastToken = 0;
   return { write: (message: Message) => void writer.write(lines, message, ++lastToken) };
-}
-
-/** Replaces the sink after a close, so that waiting messages do not keep a connection in memory. */
-function closedSink({ ignoresResults = false, isTransactional = false }: PublisherSink): PublisherSink {
-  return { ...UNHEARD, ignoresResults, isTransactional };
 }

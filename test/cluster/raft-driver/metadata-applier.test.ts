@@ -66,7 +66,10 @@ test('an import under a costly policy is matched in many turns, also if the poli
   const costly = policy({ pattern: '(?:a|a|a|a){1,25}b|-', applyTo: 'all', definition });
   const names = Array.from({ length: 30 }, (_, i) => `${'a'.repeat(240)}-${i}`);
   const declarations = names.map((name) => ({ type: 'declare-exchange', exchange: exchange({ name }) }) as const);
-  const command: Command = { type: 'batch', commands: [{ type: 'put-policy', policy: costly, isOperator: false }, ...declarations] };
+  const command: Command = {
+    type: 'batch',
+    commands: [{ type: 'put-policy', policy: costly, isOperator: false }, ...declarations],
+  };
   const data = encodeProposal({ nodeId: 'n', incarnation: 1, number: 0, command });
   applier.push([{ type: 'command', index: 3, term: 1, data }]);
   while (turns.length > 0) {

@@ -418,8 +418,8 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'x-expires of a new queue counts from the answer to its declaration',
     file: 'node/broker/sessions/declare/declare-queue.js',
-    from: 'made.queue.touch();',
-    to: '',
-    by: { lives: 'troubles' },
+    from: 'keepFromExpiring(context, definition);',
+    to: '() => {};',
+    by: { test: 'broker/sessions/slow-declaration.test.js' },
   },
 ];

@@ -21,11 +21,7 @@ export function loginMetrics({ operations, frontEnds }: MetricSources): Metric[]
   return [
     ...attemptMetrics('rabbitmq_auth_attempts', rows, ({ protocol }) => ({ protocol })),
     gauge('warren_login_server_up', 'Whether the login server has answered the latest request of this node', servers),
-    gauge(
-      'warren_waiting_connections',
-      'Accepted connections that wait for their handshake or session',
-      queuedCount,
-    ),
+    gauge('warren_waiting_connections', 'Accepted connections that wait for their handshake or session', queuedCount),
     counter('warren_waiting_connections_dropped_total', 'Waiting connections closed at their limit', overflowCount),
   ];
 }
