@@ -6,6 +6,8 @@ import {
   type EntryHead,
   type EntryKey,
   EntryKind,
+  isBelow,
+  keyOf,
   readEntryHead,
 } from '../../../proto/stream/entry.ts';
 import type { StoredEntry } from '../../../storage/replicas/replica-store.ts';
@@ -92,9 +94,13 @@ export class EntryReader {
 
   /** Returns the position of the first entry whose key is at least `value`, or `last + 1`. */
   async find(key: EntryKey, value: number, last: number): Promise<number> {
-    const position = await this.call<number>((done) => this.log.find(key, value, last, done));
-    const head = position > last ? null : await this.headAt(position);
-    return position - (head?.part ?? 0);
+    // The search ends early at a damaged record. Reading it fails, unless the log still has it in memory.
+    for (let position = await this.call<number>((done) => this.log.find(key, value, last, done)); ; position++) {
+      const [found] = position > last ? [] : await this.stored(position, position, 1);
+      if (found === undefined) return position;
+      const { entry } = found;
+      if (entry.length > 0 && !isBelow(key, keyOf(entry, key), value)) return position - readEntryHead(entry).part;
+    }
   }
 
   /** Returns the first entry from `first` to `last`, or null. Of a chunk, only the first part is read. */
