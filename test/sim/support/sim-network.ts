@@ -175,6 +175,8 @@ export class SimNetwork {
   private plannedBreaks = 0;
   delayMs = 0.3;
   longestFlightMs = 0;
+  /** Frames that were sent over a slow link keep its rate. The last one arrives at this time. */
+  slowUntilMs = 0;
   frameCount = 0;
   readonly framesOfKind = new Map<number, number>();
   linkCount = 0;
@@ -284,6 +286,7 @@ export class SimNetwork {
     const backlogMs = Math.max(0, direction.busyUntilMs - this.events.nowMs);
     if (channel === 0) return Math.min(backlogMs, BOTTLENECK_MS);
     direction.busyUntilMs = this.events.nowMs + backlogMs + bytes / rate;
+    this.slowUntilMs = Math.max(this.slowUntilMs, direction.busyUntilMs);
     return backlogMs + bytes / rate;
   }
 

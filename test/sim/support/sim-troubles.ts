@@ -41,6 +41,7 @@ const TROUBLES: Readonly<Record<string, Trouble>> = {
     for (const { name } of hit) world.network.bytesPerMs.set(name, world.random.pick(SLOW_BYTES_PER_MS));
     await world.live(forMs);
     world.network.bytesPerMs.clear();
+    await world.live(Math.max(0, world.network.slowUntilMs - world.nowMs));
   },
   standstill: async (world, hit, forMs) => {
     for (const node of hit) node.pause();
