@@ -115,8 +115,12 @@ export class LeaderCalls implements DeadlineItem {
     });
   }
 
-  /** Sends a report once, without waiting for the answer. */
+  /**
+   * Sends a report once, without waiting for the answer. It follows the questions that wait for their repetition: a new
+   * leader would otherwise take an active member for a reader without a group, and choose a second one.
+   */
   tell(holder: HolderId, report: Questions['report']): void {
+    this.advance();
     this.owner.upstream.ask(holder, { ...report, topic: 'report' }, NOBODY, 0);
   }
 
