@@ -252,10 +252,11 @@ export class Liveness implements PeerListener, FrameHandler, Flushable {
     this.aliveSentMs[number % REMEMBERED] = nowMs;
     const { appliedIndex, view } = this.driver;
     const { isDiskStalled, ...own } = this.health.of(this.node.nodeId);
+    const mayWitness = this.witnesses.mayWitness();
     for (const [nodeId, { aliveNumber, aliveAtMs }] of this.peers) {
       const link = this.network.linkOf(nodeId);
       if (link === 0) continue;
-      const heard = { heardNumber: aliveNumber, heardAgoMs: Math.round(nowMs - aliveAtMs) };
+      const heard = { heardNumber: mayWitness ? aliveNumber : 0, heardAgoMs: Math.round(nowMs - aliveAtMs) };
       const vitals = hasFeature(view, 'sick_nodes') ? { ...own, ...heard } : null;
       const frame = AliveFrame.encode({ incarnation, appliedIndex, number, isDiskStalled, vitals });
       this.network.send(nodeId, link, PeerChannel.control, frame);

@@ -27,11 +27,20 @@ export class Witnesses {
   private readonly forMs: number;
   private readonly metadata: WitnessedMetadata;
   private readonly byNode = new Map<string, Witness>();
+  /** The end of the log that this node had at its start, as far as it still exists. */
+  private inheritedIndex = Number.POSITIVE_INFINITY;
 
   constructor(nodeId: string, nodeTimeoutMs: number, metadata: WitnessedMetadata) {
     this.nodeId = nodeId;
     this.forMs = nodeTimeoutMs / 2;
     this.metadata = metadata;
+  }
+
+  /** False after a start until the stored log is applied. The former process may have replaced a leader in it. */
+  mayWitness(): boolean {
+    const { appliedIndex, status } = this.metadata;
+    this.inheritedIndex = Math.min(this.inheritedIndex, status?.lastIndex ?? Number.POSITIVE_INFINITY);
+    return appliedIndex >= this.inheritedIndex;
   }
 
   onAlive(nodeId: string, sinceMs: number, appliedIndex: number): void {
@@ -65,5 +74,5 @@ export class Witnesses {
 /** The part of `MetadataDriver` that is needed here. */
 interface WitnessedMetadata {
   readonly appliedIndex: number;
-  readonly status: { readonly membership: { readonly voters: readonly string[] } } | null;
+  readonly status: { readonly lastIndex: number; readonly membership: { readonly voters: readonly string[] } } | null;
 }

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { Witnesses } from '../../../cluster/membership/witnesses.ts';
 
 function witnessesOf(voters: string) {
-  const metadata = { appliedIndex: 10, status: { membership: { voters: [...voters] } } };
+  const metadata = { appliedIndex: 10, status: { lastIndex: 10, membership: { voters: [...voters] } } };
   const witnesses = new Witnesses('a', 1500, metadata);
   witnesses.review();
   return { witnesses, metadata };
@@ -46,3 +46,17 @@ test('a witness ends with its link', () => {
   witnesses.onLinkDown('b');
   assert.ok(witnesses.untilMs < 0);
 });
+
+for (const [cause, change] of [
+  ['it has applied that log', { appliedIndex: 12, lastIndex: 20 }],
+  ['a new controller has cut off the rest', { appliedIndex: 11, lastIndex: 11 }],
+] as const) {
+  test(`a node that starts with a longer log than it has applied is a witness only when ${cause}`, () => {
+    const { witnesses, metadata } = witnessesOf('abc');
+    metadata.status.lastIndex = 12;
+    assert.equal(witnesses.mayWitness(), false);
+    metadata.appliedIndex = change.appliedIndex;
+    metadata.status.lastIndex = change.lastIndex;
+    assert.equal(witnesses.mayWitness(), true);
+  });
+}
