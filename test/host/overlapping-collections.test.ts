@@ -26,6 +26,8 @@ test('a collection of the young generation does not force the end of a full coll
     await nextTurn();
   }
   observer.disconnect();
-  // V8 also forces the end if its marking threads are starved. With separate phases, it forces every end.
-  assert.ok(flags.some((flag) => flag !== constants.NODE_PERFORMANCE_GC_FLAGS_FORCED));
+  assert.deepEqual(
+    flags.filter((flag) => flag === constants.NODE_PERFORMANCE_GC_FLAGS_FORCED),
+    [],
+  );
 });
