@@ -70,9 +70,9 @@ export class ReplicaChain {
   private deadRecords: number[] = [];
   /** The approximate number of settled messages that were not collected yet. */
   uncollectedCount = 0;
-  /** What was uncollected at the last `watchSurplus`, or null. */
+  /** The positions that were settled but still counted at the last `watchSurplus`. Null before its first call. */
   private surplus: PositionSet | null = null;
-  /** The size of those of these messages that were collected since. */
+  /** The bytes of `surplus` that have been collected since then. */
   surplusBytes = 0;
   /** Increased by every truncation and insertion. A read that finds another version starts again. */
   version = 0;

@@ -1,6 +1,6 @@
 /**
- * Bounds the memory and time that the readers of all streams take on their node. Each reader has a window, which is what it
- * fetches ahead. It is small, and grows only while the node has room. Whatever is larger is lent (loans.ts).
+ * Limits the memory and time of all stream readers on a node. Each reader fetches a window of data in advance. The window
+ * is small, and grows only while the node has room. A reader borrows the memory for a larger chunk (loans.ts).
  */
 
 import type { TurnQueue } from '../../../proto/base/turn-queue.ts';
