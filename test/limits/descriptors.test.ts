@@ -4,7 +4,9 @@
  * then some that do.
  */
 import assert from 'node:assert/strict';
+import { join } from 'node:path';
 import { test } from 'node:test';
+import { packageRoot } from '../support/broker/package-root.ts';
 import { connect } from '../support/raw-client/connect.ts';
 import { DEFAULT_WAIT_MS, RawConnection } from '../support/raw-client/connection.ts';
 import { LimitedWarren } from './support/limited-warren.ts';
@@ -13,11 +15,13 @@ import { statusOf } from './support/status.ts';
 const skip = process.platform === 'linux' ? false : 'the limit is read from /proc';
 const DESCRIPTORS = 200;
 const launcher = ['sh', '-c', `ulimit -n ${DESCRIPTORS}; exec "$@"`, 'sh'];
+/** Node.js opens about 30 files of the bundle at once. It would open 190 of the tests' own build, and exceed the limit. */
+const program = join(packageRoot(), 'bin', 'warren');
 
 test('at the limit of file descriptors clients are served, logins still work, and closed connections make room', {
   skip,
 }, async (t) => {
-  const warren = await LimitedWarren.start(t, { launcher });
+  const warren = await LimitedWarren.start(t, { launcher, program });
   const client = await (await warren.connect()).openChannel();
   const queue = await client.declareQueue({ durable: true });
   await client.call('confirm.select');
