@@ -214,8 +214,10 @@ export class DeadLetterPublisher implements DeadLetters, DeadLetterNode {
 }
 
 function mayCycle({ headers, ownCount }: DeadCopy, target: LiveQueue): boolean {
-  if (headers === null) return target.settings.deadLetterExchange !== null;
-  return isAutomaticCycle(target.definition.name, headers, ownCount);
+  if (headers !== null) return isAutomaticCycle(target.definition.name, headers, ownCount);
+  // A dead letter has no expiration of its own, so only these limits move it on without a consumer.
+  const { deadLetterExchange, messageTtlMs, maxLength, maxBytes } = target.settings;
+  return deadLetterExchange !== null && (messageTtlMs ?? maxLength ?? maxBytes) !== null;
 }
 
 function isKept({ sink }: DeadMessage, settings: QueueSettings): boolean {

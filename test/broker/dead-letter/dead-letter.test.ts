@@ -31,8 +31,13 @@ class Graveyard {
     this.world = new World({ featureLevel });
   }
 
-  async queue(name: string, exchange: string | null = null, routingKey: string | null = null): Promise<FakeQueue> {
-    const table: [string, FieldValue][] = [];
+  async queue(
+    name: string,
+    exchange: string | null = null,
+    routingKey: string | null = null,
+    more: FieldTable = [],
+  ): Promise<FakeQueue> {
+    const table = [...more];
     if (exchange !== null) table.push(['x-dead-letter-exchange', text(exchange)]);
     if (routingKey !== null) table.push(['x-dead-letter-routing-key', text(routingKey)]);
     await this.world.session().declareQueue(queueRequest(name, { arguments: table }));
@@ -314,20 +319,23 @@ for (const [what, tailCount, cycleCount, padding] of [
   });
 }
 
-test('a dead letter without room for x-death keeps its headers, and is dropped only where it could cycle', async () => {
-  const yard = new Graveyard();
-  const source = await yard.queue('source', 'amq.fanout');
-  const target = await yard.queue('target');
-  for (const name of ['source', 'target']) await yard.bind('amq.fanout', name, '');
-  const many: FieldValue = { t: 'A', v: Array.from({ length: 16_380 }, () => ({ t: 't', v: true }) as const) };
-  for (const reason of ['expired', 'rejected'] as const)
-    yard.die(source, dying({ headers: [['many', many]], body: reason }), reason);
-  assert.deepEqual(
-    [bodiesOf(target), bodiesOf(source), yard.answered],
-    [['expired', 'rejected'], ['rejected'], [1, 2]],
-  );
-  assert.deepEqual(headersOf(target.taken[0]!.message), [['many', many]]);
-});
+for (const limit of ['x-message-ttl', 'x-max-length', 'x-max-length-bytes']) {
+  test(`a dead letter without room for x-death keeps its headers, and is dropped only where ${limit} could make it cycle`, async () => {
+    const yard = new Graveyard();
+    const limited: FieldTable = [[limit, { t: 'I', v: 1000 }]];
+    const source = await yard.queue('source', 'amq.fanout', null, limited);
+    const targets = [await yard.queue('last', null, null, limited), await yard.queue('unlimited', 'amq.fanout')];
+    for (const name of ['source', 'last', 'unlimited']) await yard.bind('amq.fanout', name, '');
+    const many: FieldValue = { t: 'A', v: Array.from({ length: 16_380 }, () => ({ t: 't', v: true }) as const) };
+    for (const reason of ['expired', 'rejected'] as const)
+      yard.die(source, dying({ headers: [['many', many]], body: reason }), reason);
+    assert.deepEqual([bodiesOf(source), yard.answered], [['rejected'], [1, 2]]);
+    for (const target of targets) {
+      assert.deepEqual(bodiesOf(target), ['expired', 'rejected']);
+      assert.deepEqual(headersOf(target.taken[0]!.message), [['many', many]]);
+    }
+  });
+}
 
 test('a policy change redirects dead letters', async () => {
   const yard = new Graveyard();
