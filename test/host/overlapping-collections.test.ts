@@ -10,10 +10,14 @@ test('a collection of the young generation does not force the end of a full coll
   overlapCollections();
   const collector = garbageCollector();
   const flags: number[] = [];
+  let isMarking = false;
   const observer = new PerformanceObserver((list) => {
     for (const entry of list.getEntries()) {
       const { detail } = entry as unknown as { detail: { kind: number; flags: number } };
-      if (detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR) flags.push(detail.flags);
+      if (detail.kind === constants.NODE_PERFORMANCE_GC_INCREMENTAL) isMarking = true;
+      if (detail.kind !== constants.NODE_PERFORMANCE_GC_MAJOR) continue;
+      flags.push(detail.flags);
+      isMarking = false;
     }
   });
   const objects = Array.from({ length: 500_000 }, (_, i) => ({ inner: { i } }));
@@ -21,7 +25,8 @@ test('a collection of the young generation does not force the end of a full coll
   observer.observe({ entryTypes: ['gc'] });
   for (let turn = 0; flags.length < 5; turn++) {
     assert.ok(turn < 5000, `no full collections of ${objects.length} objects`);
-    buffers[turn % 50] = Buffer.allocUnsafeSlow(3_000_000);
+    // V8 also forces the end if the heap has grown far beyond its limit during the marking.
+    if (!isMarking) buffers[turn % 50] = Buffer.allocUnsafeSlow(3_000_000);
     collector.collectYoung();
     await nextTurn();
   }
