@@ -4,7 +4,8 @@
  *
  * The alarm is cleared only well below the limit, so that it does not flap. Garbage must not raise or prolong an alarm.
  * However, a node with blocked publishers allocates so little that V8 does not start a collection. So the monitor
- * forces collections while the limit is exceeded, with about a twentieth of one processor.
+ * forces collections while the limit is exceeded, with about a twentieth of one processor. It waits for the result of
+ * the first one, unless memory grows so fast that it would pass the ceiling meanwhile.
  *
  * Caches must not raise an alarm either. They are emptied before each of these collections, and stay empty until memory
  * is below the limit and another collection is allowed.
@@ -88,6 +89,7 @@ export class MemoryMonitor {
   /** The memory in use at the first of these checks. */
   private stuckBytes = 0;
   private checksToCollect = 0;
+  private lastResidentBytes = 0;
   private stopTimer: (() => void) | null = null;
 
   constructor(
@@ -122,6 +124,7 @@ export class MemoryMonitor {
     this.limits = limits;
     this.unfinished.setWatermark(limits.limitBytes);
     const reading = this.readers.read();
+    this.lastResidentBytes = reading.residentBytes;
     this.change(this.levelOf(reading), reading);
   }
 
@@ -132,9 +135,14 @@ export class MemoryMonitor {
   private check(): void {
     const reading = this.readers.read();
     const level = this.levelOf(reading);
+    const nextResidentBytes = 2 * reading.residentBytes - this.lastResidentBytes;
+    this.lastResidentBytes = reading.residentBytes;
     this.checksToCollect--;
-    if (level !== 'normal' && this.checksToCollect <= 0) this.collect();
-    else this.change(level, reading);
+    if (level === 'normal' || this.checksToCollect > 0) this.change(level, reading);
+    else {
+      if (this.level === 'normal' && nextResidentBytes > this.limits.ceilingBytes) this.change('high', reading);
+      this.collect();
+    }
     if (level === 'normal' && this.checksToCollect <= 0) this.allowCaches(reading);
     if (this.level === 'normal' || !this.isHeldByUnfinished(reading)) this.stuckChecks = 0;
     else this.countStuck(reading);

@@ -126,6 +126,19 @@ test('the memory alarm is raised above the watermark and cleared only well below
   assert.deepEqual(alarms.events, ['memory true', 'memory false']);
 });
 
+test('a fast publisher is blocked below the ceiling, without waiting for the result of a collection', async () => {
+  for (let bytesPerCheck = 1000; bytesPerCheck <= 10_000; bytesPerCheck += 500) {
+    const { readings, repeater, alarms, monitor } = memoryWorld();
+    monitor.start();
+    while (alarms.events.length === 0) {
+      readings.residentBytes = readings.inUseBytes += bytesPerCheck;
+      await repeater.tick();
+    }
+    const { residentBytes } = readings;
+    assert.ok(residentBytes > 10_000 && residentBytes <= 20_000, `${residentBytes} bytes at ${bytesPerCheck} a check`);
+  }
+});
+
 test('a V8 heap near its limit raises the memory alarm, even in a small process', async () => {
   const { readings, repeater, alarms, monitor } = memoryWorld();
   monitor.start();
