@@ -24,8 +24,8 @@ export const edges = () => [
   },
   {
     file: 'cluster/raft-driver/metadata-driver.ts',
-    from: 'this.storeRows.save(hardState,[entry],true,null);return{...this.loaded,',
-    to: `this.applied=${raftIndex};this.storeRows.saveRows([],this.applied);this.storeRows.compact(this.applied,1);
+    from: 'this.storeRows.save(hardState,[entry],true,null);this.loaded={...this.loaded,',
+    to: `this.applier.saved=this.applied=${raftIndex};this.storeRows.saveRows([],this.applied);this.storeRows.compact(this.applied,1);
       Object.assign(entry,{index:this.applied+1});Object.assign(hardState,{commit:entry.index});
       $&appliedIndex:this.applied,compacted:{index:this.applied,term:1},`,
   },
@@ -80,7 +80,7 @@ export const edges = () => [
 /** Limits that would be reached too late. What grows until then would look like a leak. */
 export const limits = [
   { file: 'storage/database/renewal.ts', from: 'var RENEWAL_BYTES_MIN=', to: '$&1/1024*' },
-  { file: 'proto/entry/recent-keys.ts', from: 'var KEYS_MAX=1e5;', to: 'var KEYS_MAX=300;' },
+  { file: 'proto/entry/recent-keys.ts', from: 'var RECENT_KEYS_MAX=1e5;', to: 'var RECENT_KEYS_MAX=300;' },
 ];
 
 /**

@@ -12,7 +12,7 @@
 import { KEYED_ID_MIN } from './message.ts';
 import type { PublisherRow } from './operation.ts';
 
-export const KEYS_MAX = 100_000;
+export const RECENT_KEYS_MAX = 100_000;
 export const KEY_MINUTES = 60;
 /** Maximum number of expired keys that one publish removes. Later publishes remove the rest. */
 const EXPIRED_AT_ONCE = 64;
@@ -64,7 +64,7 @@ export class RecentKeys {
     if (former !== NONE) this.remove(former, removal);
     for (let count = 0; this.size > 0; count++) {
       const isOld = count < EXPIRED_AT_ONCE && isExpired(this.sequences[this.first]!, sequence);
-      if (!isOld && this.size < KEYS_MAX) break;
+      if (!isOld && this.size < RECENT_KEYS_MAX) break;
       this.remove(this.first, removal);
     }
     if (this.ids.length > SLOTS_MIN && this.size * 8 < this.ids.length) this.resize();

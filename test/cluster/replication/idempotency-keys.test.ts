@@ -7,7 +7,7 @@ import { PublisherTable } from '../../../cluster/replication/publisher-table.ts'
 import { Replica } from '../../../cluster/replication/replica.ts';
 import { LastSequences } from '../../../proto/entry/last-sequences.ts';
 import { Operation, type PublisherRow } from '../../../proto/entry/operation.ts';
-import { KEY_MINUTES, KEYS_MAX, keyedIdOf, keyedSequenceOf } from '../../../proto/entry/recent-keys.ts';
+import { KEY_MINUTES, keyedIdOf, keyedSequenceOf, RECENT_KEYS_MAX } from '../../../proto/entry/recent-keys.ts';
 import { decodeFrame, ReplicationKind } from '../../../proto/peer/replication-frames.ts';
 import { MemoryMessageStore } from '../../../storage/messages/memory-message-store.ts';
 import { MemoryReplicaStore } from '../../../storage/replicas/memory-replica-store.ts';
@@ -41,17 +41,20 @@ test('a key is remembered for an hour, and matches only if all bits of its hash 
 test('a full table forgets its oldest key but no publisher, and a truncation restores the key', () => {
   const table = new PublisherTable();
   publish(table, 0, [7, 1]);
-  for (let i = 1; i <= KEYS_MAX + 1; i++) publish(table, i, keyOf(i));
-  const positions = () => [table.positionOf(7, 1), ...[1, 2, KEYS_MAX + 1].map((i) => table.positionOf(...keyOf(i)))];
-  assert.deepEqual(positions(), [0, -1, 2, KEYS_MAX + 1]);
-  table.truncate(KEYS_MAX);
+  for (let i = 1; i <= RECENT_KEYS_MAX + 1; i++) publish(table, i, keyOf(i));
+  const positions = () => [
+    table.positionOf(7, 1),
+    ...[1, 2, RECENT_KEYS_MAX + 1].map((i) => table.positionOf(...keyOf(i))),
+  ];
+  assert.deepEqual(positions(), [0, -1, 2, RECENT_KEYS_MAX + 1]);
+  table.truncate(RECENT_KEYS_MAX);
   assert.deepEqual(positions(), [0, 1, 2, -1]);
 });
 
 test('a diff sync transfers a full table, although it does not fit into one frame', () => {
   const turn = turnQueue();
   const replica = new Replica(1, new MemoryReplicaStore(turn, new MemoryMessageStore(turn)), 0);
-  const rows = Array.from({ length: KEYS_MAX }, (_, position) => {
+  const rows = Array.from({ length: RECENT_KEYS_MAX }, (_, position) => {
     const [publisherId, sequence] = keyOf(position);
     return { publisherId, sequence, position };
   });
