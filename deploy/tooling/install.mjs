@@ -5,7 +5,7 @@
 //   usr/bin/warrenctl     runs warrenctl for the node of this machine or container
 //   usr/bin/start-warren  starts that node
 //
-// Only the LevelDB binaries for Linux on the given CPU are included.
+// Only the LevelDB binaries for Linux with glibc on the given CPU are included.
 import {
   chmodSync,
   cpSync,
@@ -79,7 +79,7 @@ function copy(path, library, cpu) {
 }
 
 function isNeeded(source, cpu) {
-  if (/\.([cm]?ts|cc|gyp|map)$|(?<!LICEN[CS]E)\.md$/i.test(source)) return false;
+  if (/\.([cm]?ts|cc|gyp|map|musl\.node)$|(?<!LICEN[CS]E)\.md$/i.test(source)) return false;
   if (notLoaded.test(source) || commonJsCopy.test(source) || browserCopy.test(source)) return false;
   return basename(dirname(source)) !== 'prebuilds' || basename(source) === `linux-${cpu}`;
 }
