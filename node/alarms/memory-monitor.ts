@@ -4,8 +4,10 @@
  *
  * The alarm is cleared only well below the limit, so that it does not flap. Garbage must not raise or prolong an alarm.
  * However, a node with blocked publishers allocates so little that V8 does not start a collection. So the monitor
- * forces collections while the limit is exceeded, with about a twentieth of one processor. It waits for the result of
- * the first one, unless memory grows so fast that it would pass the ceiling meanwhile.
+ * forces collections while the limit is exceeded, with about a twentieth of one processor.
+ *
+ * In a small container, a fast publisher can use all memory before a check has seen the result of a collection. So
+ * memory is also read between the checks, and the alarm begins at once at a third of the way to the ceiling.
  *
  * Caches must not raise an alarm either. They are emptied before each of these collections, and stay empty until memory
  * is below the limit and another collection is allowed.
@@ -24,8 +26,11 @@ import type { Log } from '../plugin-api/log.ts';
 import type { AlarmSetter } from './alarm-setter.ts';
 import type { MemoryReaders, MemoryReading } from './process-memory.ts';
 
-/** Time between two checks. A fast publisher on the same machine fills 100 MB in this time. */
+/** Time between two checks. A fast publisher on the same machine fills up to 250 MB in this time. */
 const CHECK_INTERVAL_MS = 250;
+/** With less room than this between the watermark and the ceiling, memory is also read at the shorter interval. */
+const ROOM_BYTES_MIN = 512 * 1024 * 1024;
+export const GLANCE_INTERVAL_MS = 50;
 /**
  * Two thresholds, as fractions of the heap limit. Above the first, V8 collects garbage constantly. Soon after the
  * second, it runs out of memory.
@@ -89,8 +94,8 @@ export class MemoryMonitor {
   /** The memory in use at the first of these checks. */
   private stuckBytes = 0;
   private checksToCollect = 0;
-  private lastResidentBytes = 0;
   private stopTimer: (() => void) | null = null;
+  private stopGlances: (() => void) | null = null;
 
   constructor(
     limits: MemoryLimits,
@@ -111,20 +116,23 @@ export class MemoryMonitor {
   }
 
   start(): void {
-    this.setLimits(this.limits);
     this.stopTimer = this.repeater.every(CHECK_INTERVAL_MS, () => this.check());
+    this.setLimits(this.limits);
   }
 
   stop(): void {
     this.stopTimer?.();
-    this.stopTimer = null;
+    this.stopGlances?.();
+    this.stopTimer = this.stopGlances = null;
   }
 
   setLimits(limits: MemoryLimits): void {
     this.limits = limits;
     this.unfinished.setWatermark(limits.limitBytes);
+    this.stopGlances?.();
+    const needsGlances = this.stopTimer !== null && limits.ceilingBytes - limits.limitBytes < ROOM_BYTES_MIN;
+    this.stopGlances = needsGlances ? this.repeater.every(GLANCE_INTERVAL_MS, () => this.glance()) : null;
     const reading = this.readers.read();
-    this.lastResidentBytes = reading.residentBytes;
     this.change(this.levelOf(reading), reading);
   }
 
@@ -135,17 +143,18 @@ export class MemoryMonitor {
   private check(): void {
     const reading = this.readers.read();
     const level = this.levelOf(reading);
-    const nextResidentBytes = 2 * reading.residentBytes - this.lastResidentBytes;
-    this.lastResidentBytes = reading.residentBytes;
     this.checksToCollect--;
-    if (level === 'normal' || this.checksToCollect > 0) this.change(level, reading);
-    else {
-      if (this.level === 'normal' && nextResidentBytes > this.limits.ceilingBytes) this.change('high', reading);
-      this.collect();
-    }
+    if (level !== 'normal' && this.checksToCollect <= 0) this.collect();
+    else this.change(level, reading);
     if (level === 'normal' && this.checksToCollect <= 0) this.allowCaches(reading);
     if (this.level === 'normal' || !this.isHeldByUnfinished(reading)) this.stuckChecks = 0;
     else this.countStuck(reading);
+  }
+
+  private glance(): void {
+    if (this.level !== 'normal') return;
+    const reading = this.readers.read();
+    if (reading.inUseBytes > (2 * this.limits.limitBytes + this.limits.ceilingBytes) / 3) this.change('high', reading);
   }
 
   private allowCaches({ heapLimitBytes }: MemoryReading): void {
@@ -189,7 +198,7 @@ export class MemoryMonitor {
     const isRaised = this.level !== 'normal';
     const isHigh =
       isOver(inUseBytes, limitBytes, isRaised) ||
-      isOver(residentBytes, ceilingBytes, isRaised) ||
+      residentBytes > ceilingBytes || // without a gap, because the allocator may never return free memory
       isOver(heapUsedBytes, HEAP_SHARE_MAX * heapLimitBytes, isRaised);
     return isHigh ? 'high' : 'normal';
   }

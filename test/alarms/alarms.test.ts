@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { AlarmName } from '../../node/alarms/alarm-setter.ts';
 import { DiskMonitor, diskLimit } from '../../node/alarms/disk-monitor.ts';
-import { MemoryMonitor, memoryLimits, STUCK_CHECKS_MAX } from '../../node/alarms/memory-monitor.ts';
+import { GLANCE_INTERVAL_MS, MemoryMonitor, memoryLimits, STUCK_CHECKS_MAX } from '../../node/alarms/memory-monitor.ts';
 import { SystemMemoryReaders } from '../../node/alarms/process-memory.ts';
 import { totalMemoryBytes } from '../../node/alarms/total-memory.ts';
 import type { Repeater } from '../../node/base/repeaters.ts';
@@ -14,22 +14,24 @@ import { UnfinishedContents, UnfinishedShare } from '../../node/network/input/un
 import { CacheBudget, CacheMap } from '../../proto/base/cache-budget.ts';
 
 class ManualRepeater implements Repeater {
-  private run: (() => void) | null = null;
+  private readonly runs = new Map<() => void, number>();
 
-  every(_intervalMs: number, run: () => void): () => void {
-    this.run = run;
-    return () => {
-      this.run = null;
-    };
+  every(intervalMs: number, run: () => void): () => void {
+    this.runs.set(run, intervalMs);
+    return () => void this.runs.delete(run);
   }
 
   async tick(): Promise<void> {
-    this.run?.();
+    for (const [run, intervalMs] of this.runs) if (intervalMs !== GLANCE_INTERVAL_MS) run();
     await new Promise((resolve) => setImmediate(resolve));
   }
 
+  glance(): void {
+    for (const [run, intervalMs] of this.runs) if (intervalMs === GLANCE_INTERVAL_MS) run();
+  }
+
   get isRunning(): boolean {
-    return this.run !== null;
+    return this.runs.size > 0;
   }
 }
 
@@ -126,24 +128,42 @@ test('the memory alarm is raised above the watermark and cleared only well below
   assert.deepEqual(alarms.events, ['memory true', 'memory false']);
 });
 
-test('a fast publisher is blocked below the ceiling, without waiting for the result of a collection', async () => {
-  for (let bytesPerCheck = 1000; bytesPerCheck <= 10_000; bytesPerCheck += 500) {
+for (const [ceilingBytes, events] of [
+  [500 * MB, ['memory true']],
+  [800 * MB, []],
+] as const) {
+  test(`between two checks, memory at a third of the way to a ceiling of ${ceilingBytes / MB} MB raises ${events.length} alarms`, async () => {
     const { readings, repeater, alarms, monitor } = memoryWorld();
     monitor.start();
-    while (alarms.events.length === 0) {
-      readings.residentBytes = readings.inUseBytes += bytesPerCheck;
-      await repeater.tick();
-    }
-    const { residentBytes } = readings;
-    assert.ok(residentBytes > 10_000 && residentBytes <= 20_000, `${residentBytes} bytes at ${bytesPerCheck} a check`);
-  }
-});
+    monitor.setLimits({ limitBytes: 200 * MB, ceilingBytes });
+    readings.inUseBytes = (400 * MB + ceilingBytes) / 3;
+    repeater.glance();
+    assert.deepEqual(alarms.events, []);
+    readings.inUseBytes++;
+    repeater.glance();
+    assert.deepEqual(alarms.events, events);
+    monitor.stop();
+    assert.ok(!repeater.isRunning);
+  });
+}
 
 test('a V8 heap near its limit raises the memory alarm, even in a small process', async () => {
   const { readings, repeater, alarms, monitor } = memoryWorld();
   monitor.start();
   for (const heapUsedBytes of [800, 801, 641, 640]) {
     readings.heapUsedBytes = heapUsedBytes;
+    await repeater.tick();
+    await repeater.tick();
+  }
+  assert.deepEqual(alarms.events, ['memory true', 'memory false']);
+});
+
+test('free memory that the allocator retains just below the ceiling does not prolong an alarm', async () => {
+  const { readings, repeater, alarms, monitor } = memoryWorld();
+  monitor.start();
+  readings.residentBytes = 19_999;
+  for (const inUseBytes of [19_000, 1000]) {
+    readings.inUseBytes = inUseBytes;
     await repeater.tick();
     await repeater.tick();
   }

@@ -31,6 +31,12 @@ test(`in a control group of ${mib(LIMIT_BYTES)}, publishers are blocked at 0.4 o
   await publishAll(publisher, { channel: 1, routingKey: queue, count: 20_000, bodyBytes: 50_000 }, isFree);
   assert.equal(said.count('connection.blocked'), 1);
   assert.ok(warren.memory.peakBytes < 0.8 * LIMIT_BYTES, `${mib(warren.memory.peakBytes)} were in use`);
-  held.ack(1, held.lastDeliveryTag);
-  await said.until('connection.unblocked', () => said.count('connection.unblocked') === 1);
+  // The consumer may be far behind the publisher.
+  for (let acked = 0; said.count('connection.unblocked') === 0; ) {
+    await held.until(
+      'a delivery or the unblocking',
+      () => held.lastDeliveryTag > acked || said.count('connection.unblocked') > 0,
+    );
+    if (held.lastDeliveryTag > acked) held.ack(1, (acked = held.lastDeliveryTag));
+  }
 });
