@@ -8,6 +8,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createConnection, type Socket } from 'node:net';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { RawChannel } from './channel.ts';
 import { Inbox } from './inbox.ts';
 import {
@@ -168,7 +169,8 @@ export class RawConnection {
    * read.
    */
   async sendAndDrain(bytes: Buffer): Promise<void> {
-    if (this.socket.destroyed || this.socket.write(bytes)) return;
+    // A loop of writes that never have to wait would starve the other clients of this process.
+    if (this.socket.destroyed || this.socket.write(bytes)) return nextTurn();
     await Promise.race([once(this.socket, 'drain').catch(() => {}), this.socketClosed]);
   }
 
