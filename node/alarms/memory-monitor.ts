@@ -26,7 +26,7 @@ import type { Log } from '../plugin-api/log.ts';
 import type { AlarmSetter } from './alarm-setter.ts';
 import type { MemoryReaders, MemoryReading } from './process-memory.ts';
 
-/** Time between two checks. A fast publisher on the same machine fills up to 250 MB in this time. */
+/** Time between two checks. A fast publisher on the same machine fills more than 100 MB in this time. */
 const CHECK_INTERVAL_MS = 250;
 /** With less room than this between the watermark and the ceiling, memory is also read at the shorter interval. */
 const ROOM_BYTES_MIN = 512 * 1024 * 1024;
