@@ -6,8 +6,8 @@
  * if a target rejects it, if it has no exchange or queue, or if it would cycle for ever. With the strategy at-least-once,
  * it waits in all these cases, as in RabbitMQ (`DeadLetterWriter`).
  *
- * If its headers have no room for x-death, a cycle cannot be detected. The dead letter then keeps its headers, and goes
- * only where no cycle can begin.
+ * If its headers have no room for x-death, the dead letter keeps them, and `Message.deaths` only says whether it has died
+ * since its publish or last rejection. If it has, its way is unknown, and it goes only where no cycle can begin.
  *
  * If the alarm of another node blocks a target, its copies wait. Only their sources stop, at their own limits.
  *
@@ -166,7 +166,9 @@ export class DeadLetterPublisher implements DeadLetters, DeadLetterNode {
     const copy = this.deadCopy(dead, address, settings.deadLetterRoutingKey === null);
     const matches = this.router.route(vhost, exchange, address.routingKey, copy.message.extraRoutingKeys, copy.message);
     if (matches.fault !== null && this.withoutRoute(dead, settings, NOT_ROUTED) === 'written') return 'written';
-    const destinations = matches.queues.filter(({ queue }) => dead.reason === 'rejected' || !mayCycle(copy, queue));
+    const destinations = matches.queues.filter(
+      ({ queue }) => dead.reason === 'rejected' || !this.mayCycle(dead, copy, queue),
+    );
     for (const reply of matches.replies) reply.deliver(copy.message);
     if (destinations.length === 0) {
       if (matches.replies.length > 0 || matches.fault !== null) return 'done';
@@ -209,15 +211,17 @@ export class DeadLetterPublisher implements DeadLetters, DeadLetterNode {
     });
     copy.isRepeated = dead.isSecond;
     if (isCounted && headers !== null) copy.deaths = Math.min(ownCount, deathsIn(headers).length);
+    else if (isCounted) copy.deaths = dead.reason === 'rejected' ? 0 : Math.max(1, message.deaths);
     return { message: copy, headers, ownCount };
   }
-}
 
-function mayCycle({ headers, ownCount }: DeadCopy, target: LiveQueue): boolean {
-  if (headers !== null) return isAutomaticCycle(target.definition.name, headers, ownCount);
-  // A dead letter has no expiration of its own, so only these limits move it on without a consumer.
-  const { deadLetterExchange, messageTtlMs, maxLength, maxBytes } = target.settings;
-  return deadLetterExchange !== null && (messageTtlMs ?? maxLength ?? maxBytes) !== null;
+  private mayCycle({ queue, message }: DeadMessage, { headers, ownCount }: DeadCopy, target: LiveQueue): boolean {
+    if (headers !== null) return isAutomaticCycle(target.definition.name, headers, ownCount);
+    if (this.topology.countsDeaths && message.deaths === 0) return target.id === queue.id;
+    // A dead letter has no expiration of its own, so only these limits move it on without a consumer.
+    const { deadLetterExchange, messageTtlMs, maxLength, maxBytes } = target.settings;
+    return deadLetterExchange !== null && (messageTtlMs ?? maxLength ?? maxBytes) !== null;
+  }
 }
 
 function isKept({ sink }: DeadMessage, settings: QueueSettings): boolean {

@@ -329,11 +329,30 @@ for (const limit of ['x-message-ttl', 'x-max-length', 'x-max-length-bytes']) {
     const many: FieldValue = { t: 'A', v: Array.from({ length: 16_380 }, () => ({ t: 't', v: true }) as const) };
     for (const reason of ['expired', 'rejected'] as const)
       yard.die(source, dying({ headers: [['many', many]], body: reason }), reason);
-    assert.deepEqual([bodiesOf(source), yard.answered], [['rejected'], [1, 2]]);
+    yard.die(source, targets[0]!.taken[0]!.message, 'expired');
+    assert.deepEqual([bodiesOf(source), yard.answered], [['rejected'], [1, 2, 3]]);
     for (const target of targets) {
-      assert.deepEqual(bodiesOf(target), ['expired', 'rejected']);
+      assert.deepEqual(bodiesOf(target), ['expired', 'rejected', 'expired']);
       assert.deepEqual(headersOf(target.taken[0]!.message), [['many', many]]);
     }
+  });
+
+  test(`a dead letter without room for x-death enters a queue with ${limit} once after each publish or rejection`, async () => {
+    const yard = new Graveyard();
+    const limited: FieldTable = [[limit, { t: 'I', v: 1000 }]];
+    const [work, retry] = [
+      await yard.queue('work', '', 'retry', limited),
+      await yard.queue('retry', '', 'work', limited),
+    ];
+    const many: FieldValue = { t: 'A', v: Array.from({ length: 16_380 }, () => ({ t: 't', v: true }) as const) };
+    const counts = (): number[] => [work.taken.length, retry.taken.length];
+    yard.die(retry, dying({ headers: [['many', many]] }), 'expired');
+    assert.deepEqual(counts(), [1, 0]);
+    yard.die(work, work.taken[0]!.message, 'rejected');
+    yard.die(retry, retry.taken[0]!.message, 'expired');
+    assert.deepEqual(counts(), [2, 1]);
+    yard.die(work, work.taken[1]!.message, 'maxlen');
+    assert.deepEqual(counts(), [2, 1], 'the cycle ends');
   });
 }
 
