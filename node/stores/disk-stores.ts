@@ -141,6 +141,7 @@ async function openIn(
           // it.
           options.log.warn(`the format of ${dataDir.path} was not written down: ${String(error)}`);
         });
+      return raising;
     },
     timeNotes,
     writeBufferBytes,

@@ -58,8 +58,11 @@ export interface NodeStores {
   readonly cluster: KnownCluster;
   /** Saves the other members (name@host:port) for the next start. Only a ram node needs this. */
   keepMembers(members: readonly string[]): void;
-  /** Prevents older releases from opening the data directory once the cluster uses newer features. */
-  keepFeatureLevel(level: number): void;
+  /**
+   * Prevents older releases from opening the data directory once the cluster uses newer features. Until it resolves, the
+   * stores write the former format, which may not hold delivery counts and due times. It never rejects.
+   */
+  keepFeatureLevel(level: number): Promise<void>;
   /** Stores the message time across restarts. */
   readonly timeNotes: TimeNotes;
   readonly writeBufferBytes: number;
@@ -123,7 +126,7 @@ export function memoryStores(turn: TurnQueue): NodeStores {
     dataDir: null,
     cluster: NO_CLUSTER,
     keepMembers: () => {},
-    keepFeatureLevel: () => {},
+    keepFeatureLevel: () => Promise.resolve(),
     timeNotes: NO_TIME_NOTES,
     writeBufferBytes: 0,
     messages,

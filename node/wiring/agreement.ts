@@ -67,14 +67,14 @@ export async function joinAgreement(parts: AgreementParts, stops: Stops) {
   if (agreement.tls !== null) tls.watch(agreement.tls);
   const remote = network === null ? null : new RemotePeers(network, turn);
   const peers = agreement.peers();
-  const keepFeatureLevel = (): void => stores.keepFeatureLevel(featureLevelOf(metadata.view));
+  const keepFeatureLevel = (): Promise<void> => stores.keepFeatureLevel(featureLevelOf(metadata.view));
   metadata.subscribe({
     onChanges: (changes) => {
-      if (changes.some(({ table }) => table === 'cluster')) keepFeatureLevel();
+      if (changes.some(({ table }) => table === 'cluster')) void keepFeatureLevel();
     },
   });
   await agreement.begin();
-  keepFeatureLevel();
+  await keepFeatureLevel();
   if (network !== null) {
     const clockWarning = new ClockWarning(warnings, (id) => nodeNameOf(metadata.view, id));
     stops.add(referencedTimers.every(TIME_TICK_MS, () => clockWarning.show(agreement.clockDifferences())));

@@ -22,3 +22,12 @@ test('the version of a data directory is the feature level of its cluster', asyn
   await (await startNode({ dataDir })).stop();
   assert.equal(readFileSync(versionFile, 'utf8'), `${FEATURE_LEVEL}\n`);
 });
+
+// In an older format, a queue does not store the delivery counts and due times of returned messages.
+test('a node writes the version before it accepts clients', async () => {
+  const dataDir = temporaryFolder('version');
+  const versions: string[] = [];
+  const onOperable = (): void => void versions.push(readFileSync(join(dataDir, 'version'), 'utf8'));
+  await (await startNode({ dataDir, testing: { onOperable } })).stop();
+  assert.deepEqual(versions, [`${FEATURE_LEVEL}\n`]);
+});
