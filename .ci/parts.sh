@@ -3,7 +3,8 @@
 # A script defines a function `job` that consists of parts, and calls `run_job` with the names of the parts to run.
 # `job` is called twice: first to collect the names, and then to run the parts.
 
-# run_job [NAME...]: runs these parts, or all. Prints their times, and the totals in the last line. Fails if a part has.
+# run_job [NAME...]: runs these parts, or all. Prints their times and failures, and the totals in the last line.
+# Fails if a part has.
 run_job() {
   chosen=("$@") known=() checks=() expected=() is_listing=true
   job
@@ -92,16 +93,23 @@ is_among() {
   return 1
 }
 
+# first_failure FILE: prints the lines of a part's output that say what failed. A log is often cut down to its end.
+first_failure() {
+  { grep -a -A 11 -E '^FAIL' "$1" || tail -n 6 "$1"; } | head -n 12 | cut -c -300
+}
+
 sum_up() {
   local row='%-22s %8s %10s %7s %7s %7s\n' name elapsed processor passed failed skipped
-  local all_passed=0 all_failed=0 all_skipped=0
+  local all_passed=0 all_failed=0 all_skipped=0 failed_parts=()
   printf "\n$row" part seconds processor passed failed skipped
   for name in "${expected[@]}"; do
     # A part without a result was interrupted.
     read -r elapsed processor passed failed skipped < <(cat "$scratch/$name.result" 2>/dev/null || echo '- - 0 1 0')
     printf "$row" "$name" "$elapsed" "$processor" "$passed" "$failed" "$skipped"
     all_passed=$((all_passed + passed)) all_failed=$((all_failed + failed)) all_skipped=$((all_skipped + skipped))
+    if [ "$failed" -gt 0 ]; then failed_parts+=("$name"); fi
   done
+  for name in "${failed_parts[@]}"; do first_failure "$scratch/$name.output" 2>/dev/null | sed "s/^/$name: /"; done
   echo "$((SECONDS / 60)) min $((SECONDS % 60)) s in all"
   echo "$all_skipped skipped"
   echo "$all_passed passed, $all_failed failed"

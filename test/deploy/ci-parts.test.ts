@@ -11,7 +11,7 @@ const skip = process.platform === 'linux' ? false : 'the scripts need Bash and t
 const SCRIPT = `set -u
   . .ci/parts.sh
   left() { part good 60 printf '7 skipped\\n2 passed, 0 failed\\n'; part hangs 0.1 sleep 60; }
-  right() { part bad 60 printf '1 skipped\\n3 passed, 4 failed\\n'; part crashes 60 false; }
+  right() { part bad 60 printf 'ok\\nFAIL one\\nwhy\\n1 skipped\\n3 passed, 4 failed\\n'; part crashes 60 false; }
   idle() { part empty 60 printf '5 skipped\\n0 passed, 0 failed\\n'; }
   job() { part setup 60 true; needed_by='good bad' part tools 60 true; side_by_side left right; idle; }
   run_job "$@"`;
@@ -32,6 +32,11 @@ for (const [names, parts, totals, status] of [
     assert.deepEqual([listed, stdout.split('\n').slice(-3, -1).join('\n'), actual], [parts, totals, status], stdout);
   });
 }
+
+test('the end of the output repeats what has failed', { skip }, () => {
+  const [, end] = run('good', 'bad', 'empty').stdout.split(/^empty +\d.*\n/m);
+  assert.match(end ?? '', /^bad: FAIL one\nbad: why\n(bad: .*\n)+empty: 5 skipped\nempty: 0 passed, 0 failed\n\d+ min/);
+});
 
 test('an unknown part is refused before any part runs, and the error lists the names', { skip }, () => {
   const { stdout, stderr, status } = run('good', 'other');
