@@ -1,12 +1,13 @@
 /** An OpenLDAP server (Debian's slapd) on free ports of 127.0.0.1, with StartTLS and LDAPS, below the suffix `o=test`. */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { freePort } from '../support/broker/ports.ts';
 import { TestAuthority } from '../support/certificates.ts';
+import { eventually } from '../support/wait-for.ts';
 
 export class Slapd {
   readonly authority = TestAuthority.create();
@@ -57,8 +58,13 @@ export class Slapd {
   }
 
   /** A frozen server accepts connections, but does not answer. */
-  setFrozen(isFrozen: boolean): void {
-    this.child?.kill(isFrozen ? 'SIGSTOP' : 'SIGCONT');
+  async setFrozen(isFrozen: boolean): Promise<void> {
+    const child = this.child!;
+    child.kill(isFrozen ? 'SIGSTOP' : 'SIGCONT');
+    // One thread takes the signal. Until it gets a processor, the others still answer.
+    const threads = `/proc/${child.pid}/task`;
+    const isStopped = (thread: string) => /^State:\sT/m.test(readFileSync(join(threads, thread, 'status'), 'utf8'));
+    await eventually(isFrozen, () => readdirSync(threads).every(isStopped));
   }
 
   async stop(): Promise<void> {
