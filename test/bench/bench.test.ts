@@ -27,7 +27,8 @@ async function measure(
 }
 
 test('the speed table measures rates, a restart after kill -9 and a cold start, and leaves nothing behind', async () => {
-  const options = ['--rounds', '1', '--seconds', '0.3', '--scale', '0.001', '--only', 'C,H,L'];
+  // C waits for the disk. In a fraction of a second, one slow sync can leave it without a delivery.
+  const options = ['--rounds', '1', '--seconds', '3', '--scale', '0.001', '--only', 'C,H,L'];
   const { out, json } = await measure('bench/table.mjs', ...options);
   for (const row of ['**C** ', '**H** ', '**L** ']) assert.ok(out.includes(row), `no row ${row} in ${out}`);
   assert.doesNotMatch(out, /FAILED|target|verdict/);
