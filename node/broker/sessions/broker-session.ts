@@ -32,6 +32,7 @@ import type { Vhost } from '../topology/vhost.ts';
 import { bind, unbind } from './declare/bindings.ts';
 import { declareExchange, deleteExchange } from './declare/declare-exchange.ts';
 import { declareQueue, namedRequest, queueForDeleting, queueForReading } from './declare/declare-queue.ts';
+import { DoubtfulLock } from './declare/ended-queue.ts';
 import { checkRoom, type SessionContext } from './session-context.ts';
 import type { WatchedClient } from './unserved.ts';
 
@@ -88,10 +89,7 @@ export class BrokerSession implements Session {
     if (isReplyName(request.name)) throw notFound('queue', request.name, this.identity.vhost);
     if (request.isExclusive) this.mayOwnQueues = true;
     const named = namedRequest(this.context, this.identity, request);
-    const queue = await this.declare(
-      () => declareQueue(this.context, this.identity, named, gone),
-      named.isPassive ? null : named.name,
-    );
+    const queue = await this.declare(() => declareQueue(this.context, this.identity, named, gone));
     if (!request.isPassive && this.isIrreplaceable(queue)) {
       const text = `the node of ${resourceText('queue', named.name, this.identity.vhost)} is down or inaccessible`;
       if ((await this.dismiss(text)) === 'majority-is-back') return this.declareQueue(named, gone);
@@ -101,28 +99,21 @@ export class BrokerSession implements Session {
     return queue;
   }
 
-  private async declare<T>(run: () => Promise<T>, queueName: string | null = null): Promise<T> {
+  private async declare<T>(run: () => Promise<T>): Promise<T> {
     try {
       return await whenDecided(run);
     } catch (error) {
-      const isTemporary = error instanceof Refusal && this.isTemporary(error, queueName);
-      if (isTemporary && (await this.dismiss(error.message)) === 'majority-is-back')
-        return this.declare(run, queueName);
+      const isTemporary = error instanceof Refusal && this.isTemporary(error);
+      if (isTemporary && (await this.dismiss(error.message)) === 'majority-is-back') return this.declare(run);
       throw error;
     }
   }
 
   /** Returns whether a refused declaration would succeed later, or on another node. */
-  private isTemporary({ kind }: Refusal, queueName: string | null): boolean {
-    const { alarms, ended } = this.context;
+  private isTemporary(refusal: Refusal): boolean {
+    if (refusal.kind !== 'unavailable') return refusal instanceof DoubtfulLock;
     // A node that is low on memory needs the consumers of this connection.
-    if (kind === 'unavailable')
-      return !alarms.isMemoryCritical && (this.mayOwnQueues || this.watch.whyNoMajority !== null);
-    if (kind !== 'resource-locked' || queueName === null) return false;
-    // The exclusive queue probably belongs to the client's previous connection, and cannot be deleted yet.
-    const queue = this.vhost.queues.get(queueName)?.queue;
-    const ownerId = queue?.definition.owner?.connectionId ?? null;
-    return ownerId !== null && (queue?.isUnreachable === true || ended.isEnding(ownerId));
+    return !this.context.alarms.isMemoryCritical && (this.mayOwnQueues || this.watch.whyNoMajority !== null);
   }
 
   /** A queue that is not durable ends with its node. It cannot be replaced until a majority has recorded that. */

@@ -29,7 +29,7 @@ import { missingArgumentFeature } from '../../queue/settings/work-settings.ts';
 import type { Vhost } from '../../topology/vhost.ts';
 import { queueLimitProblem } from '../node-limits.ts';
 import { propose, type SessionContext, vhostOf } from '../session-context.ts';
-import { isBeingDeleted } from './ended-queue.ts';
+import { DoubtfulLock, fateOf } from './ended-queue.ts';
 
 const GENERATED_PREFIX = 'amq.gen-';
 const GENERATED_BYTES = 16;
@@ -84,7 +84,9 @@ export async function declareQueue(
         existing.touch(true);
         return existing;
       }
-      if (!(await isBeingDeleted(context, existing))) throw refusal;
+      const fate = await fateOf(context, existing);
+      if (fate === 'unknown' && existing.definition.isExclusive) throw new DoubtfulLock(refusal);
+      if (fate !== 'deleted') throw refusal;
       deletedId = existing.id;
       continue;
     }
@@ -174,7 +176,7 @@ function accessibleQueue(context: SessionContext, identity: Identity, name: stri
 async function waitForFormerOwner(context: SessionContext, identity: Identity, name: string): Promise<void> {
   const queue = context.topology.vhosts.get(identity.vhost)?.queues.get(name)?.queue;
   if (queue === undefined || !queue.definition.isExclusive || isOwner(queue.definition, identity)) return;
-  if (await isBeingDeleted(context, queue)) throw notFound('queue', name, identity.vhost);
+  if ((await fateOf(context, queue)) === 'deleted') throw notFound('queue', name, identity.vhost);
 }
 
 /** Returns the refusal if the existing queue is locked or differs from the request, otherwise null. */

@@ -5,6 +5,7 @@
  */
 import { dueMs } from '../../../../proto/base/clock.ts';
 import type { DeadlineItem } from '../../base/deadlines.ts';
+import { Refusal } from '../../base/refusal.ts';
 import type { Queue, QueueReply, QueueReplySink } from '../../queue/queue.ts';
 import type { SessionContext } from '../session-context.ts';
 
@@ -12,21 +13,33 @@ import type { SessionContext } from '../session-context.ts';
 const WAIT_MS_MAX = 5000;
 const PAUSE_MS = 50;
 
-/** Returns true once `queue` is deleted. Returns false, usually at once, if it is not being deleted. */
-export async function isBeingDeleted(context: SessionContext, queue: Queue): Promise<boolean> {
+/** Refuses an exclusive queue whose connection has probably ended. The same declaration may succeed later. */
+export class DoubtfulLock extends Refusal {
+  constructor({ kind, message }: Refusal) {
+    super(kind, message);
+  }
+}
+
+/**
+ * - deleted: the queue is gone
+ * - stays: it is not being deleted. This answer usually comes at once
+ * - unknown: its leader has not answered in time, or its connection has ended and it cannot be deleted yet
+ */
+export async function fateOf(context: SessionContext, queue: Queue): Promise<'deleted' | 'stays' | 'unknown'> {
   const sinceMs = context.clock.monotonicMs();
   const untilMs = (): number => dueMs(context.clock, sinceMs, WAIT_MS_MAX);
   while (context.topology.queuesById.has(queue.id)) {
     const answer = await ask(context, queue, untilMs());
-    if (answer === 'gone') return true;
+    if (answer === 'gone') return 'deleted';
     // Retry if the node of an exclusive queue does not answer. That node may be dead, which also ends the connection
     // that owns the queue.
     const isUnknown =
       answer === 'late' || ((answer === 'moved' || answer === 'refused') && queue.definition.isExclusive);
-    if (!isUnknown || context.clock.monotonicMs() >= untilMs()) return false;
+    if (!isUnknown) return context.ended.isEnding(queue.definition.owner?.connectionId ?? '') ? 'unknown' : 'stays';
+    if (context.clock.monotonicMs() >= untilMs()) return 'unknown';
     await ask(context, null, context.clock.monotonicMs() + PAUSE_MS);
   }
-  return true;
+  return 'deleted';
 }
 
 /**

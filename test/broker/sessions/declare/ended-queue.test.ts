@@ -1,6 +1,8 @@
 /** Declarations that find a queue which is about to be deleted, on its own node and on another one. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { ConnectionCounters } from '../../../../node/broker/front-end/front-end.ts';
 import type { Session } from '../../../../node/broker/front-end/session.ts';
 import { TwoBrokers } from '../../support/two-brokers.ts';
 import { queueRequest } from '../../support/world.ts';
@@ -71,6 +73,37 @@ test('69: the exclusive queue of a node without a link is refused after a bounde
   assert.equal((refusal as { kind?: string } | null)?.kind, 'resource-locked');
   assert.ok(passedMs >= 5000 && passedMs < 6000, `${passedMs} ms`);
 });
+
+for (const [owner, isLinked, answers] of [
+  ['answers', true, true],
+  ['has no link', false, false],
+  ['has a link but does not answer, as just after a restart', true, false],
+] as const) {
+  const result = answers ? 'only fails' : 'closes the connection, so that the client tries again';
+  test(`the declaration of an exclusive queue whose node ${owner} ${result}`, async () => {
+    const two = new TwoBrokers();
+    await two.a.session().declareQueue(MINE);
+    if (!isLinked) two.cut();
+    const session = two.b.session();
+    let isClosed = false;
+    two.b.broker.connections.add({
+      identity: session.identity,
+      counters: new ConnectionCounters(),
+      status: () => assert.fail(),
+      channels: () => [].values(),
+      close: () => void (isClosed = true),
+    });
+    const refused = assert.rejects(session.declareQueue(MINE), LOCKED);
+    for (let passedMs = 0; passedMs < 7000; passedMs += 50) {
+      await nextTurn();
+      if (answers) two.settle();
+      two.b.clock.nowMs += 50;
+      two.b.broker.advance(two.b.clock.nowMs);
+    }
+    await refused;
+    assert.equal(isClosed, !answers);
+  });
+}
 
 test('a declaration goes to the metadata log if the leader has reported the queue as gone', async () => {
   const two = new TwoBrokers();
