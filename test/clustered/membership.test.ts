@@ -100,7 +100,8 @@ test('a stream of a single node gets a replica on a node that joins, and its cli
 test('if one of two nodes is lost, the other waits until it is forced to boot, and then refuses the lost disk', async (context) => {
   const [a, b] = await twoMachines(context);
   await b.does('stop_app', `join_cluster ${await a.peerAddress()}`, 'start_app');
-  await statusIs(a, BOTH);
+  // A new member gets its vote a moment after it has joined. Until then, the first node needs no other.
+  await eventually(true, async () => /\bvoter\b/.test((await b.control('metadata_store_status')).out));
   await b.kill();
   await a.kill();
   await a.start();
