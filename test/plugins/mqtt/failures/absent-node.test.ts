@@ -119,6 +119,9 @@ test('sessions on a dead node', async (t) => {
   });
 
   await t.test('a publish of MQTT 3.1.1 waits for a session with one copy, and is not repeated', async () => {
+    // This refusal shows that the node has ended. Until then, a message with QoS 0 would wait for it too.
+    const probe = await connect5(a);
+    assert.equal(await probe.publish('lab/probe', 'refused', { qos: 1 }), 0x97);
     let isAcknowledged = false;
     publisher.publish('lab/1', 'held', { qos: 1 }, () => (isAcknowledged = true));
     publisher.publish('lab/1', 'next', { qos: 0 });
