@@ -122,7 +122,10 @@ const collectGarbage: unknown = (() => {
 
 /** Returns the size of the heap and the buffers after a garbage collection. */
 function usedBytes(): number {
-  if (typeof collectGarbage === 'function') collectGarbage();
+  assert.ok(typeof collectGarbage === 'function');
+  // Another thread frees the buffers that a collection has found. The next collection waits for it.
+  collectGarbage();
+  collectGarbage();
   const { heapUsed, arrayBuffers } = process.memoryUsage();
   return heapUsed + arrayBuffers;
 }
