@@ -7,55 +7,35 @@
  * the loss of the very last commit may remain unnoticed.
  */
 import assert from 'node:assert/strict';
-import { randomBytes } from 'node:crypto';
+import { spawnSync } from 'node:child_process';
 import { cp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { before, test } from 'node:test';
-import { DamageError } from '../../../storage/database/key-value.ts';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
 import { checkLevelFiles } from '../../../storage/level-files/check-files.ts';
-import { tidyManifest } from '../../../storage/level-files/tidy-manifest.ts';
 import { LevelMessageStore } from '../../../storage/messages/level-message-store.ts';
 import { caseCount } from '../../support/case-count.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
-import {
-  DATABASE_OPTIONS,
-  Events,
-  Listener,
-  queued,
-  readWhole,
-  Space,
-  settledDown,
-  turnQueue,
-  until,
-} from '../support.ts';
+import { Events, Listener, queued, Space, settledDown, turnQueue } from '../support.ts';
+import { bodyOf, COMMITS, OPTIONS, PER_COMMIT, WRITE_BUFFER_BYTES } from './damage-contents.ts';
 
-const WRITE_BUFFER_BYTES = 64 * 1024;
-const COMMITS = 150;
-const PER_COMMIT = 10;
 const PLACES_PER_END = caseCount({ short: 1, long: 4 });
 const PLACES_PER_FILE = caseCount({ short: 2, long: 14 });
-/** Compresses to about half. */
-const FILLERS = Array.from({ length: PER_COMMIT }, () => Buffer.alloc(3000, randomBytes(1500)));
 
 const base = temporaryFolder('damage');
 const original = join(base, 'original');
-/** Live positions of the two queues when the process was killed. */
-const expected: number[][] = [[], []];
 
 before(async () => {
   const path = join(base, 'live');
   const kv = await LevelDatabase.open(path, { writeBufferBytes: WRITE_BUFFER_BYTES, createIfMissing: true });
   kv.enableCompression();
-  const store = await LevelMessageStore.open(kv, turnQueue(), new Events(), new Space(), options());
+  const store = await LevelMessageStore.open(kv, turnQueue(), new Events(), new Space(), OPTIONS);
   const listeners = [new Listener(), new Listener()];
   const logs = listeners.map((listener, i) => store.open(i + 1, 1, listener));
   for (let commit = 0; commit < COMMITS; commit++) {
     for (let i = 0; i < PER_COMMIT; i++) {
-      const queue = i % 2;
       const item = queued(commit * PER_COMMIT + i, { body: bodyOf(commit * PER_COMMIT + i) });
-      logs[queue]!.append(item);
-      if (commit < COMMITS - 1) expected[queue]!.push(item.position);
+      logs[i % 2]!.append(item);
     }
     await settledDown(logs[0]!, listeners[0]!);
   }
@@ -87,68 +67,19 @@ async function listing(path: string): Promise<string> {
   return JSON.stringify([names, sizes]);
 }
 
-function options() {
-  return { ...DATABASE_OPTIONS, writeBufferBytes: WRITE_BUFFER_BYTES };
-}
-
-function bodyOf(position: number): Buffer {
-  const body = Buffer.from(FILLERS[position % PER_COMMIT]!);
-  body.writeUInt32BE(position, 100);
-  return body;
-}
-
-const LAST_COMMIT = Array.from({ length: PER_COMMIT }, (_, i) => (COMMITS - 1) * PER_COMMIT + i);
-
-/** Opens the database and reads everything. Returns the reported damage, or null if all data is correct. */
-async function inspect(path: string): Promise<string | null> {
+/**
+ * Checks and reads the database as a starting node does. Returns the reported damage, or null if all data is correct. LevelDB
+ * can end the process, or refuse all writes, if it rewrites a damaged table. The next start must then find the damage.
+ */
+async function inspect(path: string, hasCrashed = false): Promise<string | null> {
   const damage = await checkLevelFiles(path, false);
   if (damage.length > 0) return damage.join('; ');
-  await tidyManifest(path);
-  let kv: LevelDatabase | null = null;
-  try {
-    kv = await LevelDatabase.open(path, { writeBufferBytes: WRITE_BUFFER_BYTES, createIfMissing: false });
-    return await readEverything(kv);
-  } catch (error) {
-    if (error instanceof DamageError) return error.message;
-    throw error;
-  } finally {
-    await new Promise<void>((resolve) => (kv === null ? resolve() : kv.close(() => resolve())));
-  }
-}
-
-async function readEverything(kv: LevelDatabase): Promise<string | null> {
-  const events = new Events();
-  const store = await LevelMessageStore.open(kv, turnQueue(), events, new Space(), options());
-  for (const queue of [0, 1]) {
-    const listener = new Listener();
-    const log = store.open(queue + 1, 2, listener);
-    const reading = readWhole(log, listener);
-    let items: Awaited<typeof reading> | null = null;
-    reading.then(
-      (found) => {
-        items = found;
-      },
-      () => {},
-    );
-    await until(() => items !== null || events.fatal.length > 0, 'read or damage');
-    if (events.fatal.length > 0) {
-      listener.onRead(0, [], true); // ends `reading`, which would poll until its time limit
-      assert.ok(events.fatal[0] instanceof DamageError, String(events.fatal[0]));
-      return events.fatal[0].message;
-    }
-    const found = await reading;
-    for (const item of found) assert.deepEqual(item.message!.body(), bodyOf(item.position), 'wrong bytes were served');
-    const positions = new Set(found.map((item) => item.position));
-    const lost = expected[queue]!.filter((position) => !positions.has(position));
-    assert.deepEqual(lost, [], 'confirmed messages are silently gone');
-    const unknown = found.filter(
-      (item) => !expected[queue]!.includes(item.position) && !LAST_COMMIT.includes(item.position),
-    );
-    assert.deepEqual(unknown, []);
-    const counted = log.recovered.lanes[0]?.count ?? 0;
-    assert.equal(counted, found.length, 'counts are exact');
-  }
-  return null;
+  assert.ok(!hasCrashed, 'the start after a crash has not found the damage');
+  const reader = join(import.meta.dirname, 'damage-reader.js');
+  const { status, stdout, stderr } = spawnSync(process.execPath, [reader, path], { encoding: 'utf8' });
+  if (/Assertion .*failed|Error: Corruption: /.test(stderr)) return inspect(path, true);
+  assert.equal(status, 0, stderr);
+  return stdout === '' ? null : stdout;
 }
 
 test('an undamaged database returns all messages', async () => {
