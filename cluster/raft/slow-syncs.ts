@@ -28,6 +28,8 @@ export class SlowSyncs {
   private syncTicks = 0;
   /** The coming ticks that do not count towards the election time-out. */
   private patienceTicks = 0;
+  /** The duration of a transfer of the leadership, without this member's own syncs. */
+  private transferTicks = 0;
 
   constructor({ raft }: RawNode) {
     this.raft = raft;
@@ -41,6 +43,9 @@ export class SlowSyncs {
   tick(isSyncing: boolean): boolean {
     const { raft } = this;
     if (isSyncing && ++this.syncTicks >= SLOW_TICKS) this.waitFor(PATIENCE_FACTOR * this.syncTicks);
+    // The port drops all proposals during a transfer, and gives up only at the time-out that patience postpones.
+    if (raft.leadTransferee === '') this.transferTicks = 0;
+    else if (!isSyncing && ++this.transferTicks % raft.electionTimeout === 0) raft.abortLeaderTransfer();
     if (!this.isPatient) return false;
     this.patienceTicks--;
     // A member that has given up on its leader stays ready to vote, and repeats its request for pre-votes.

@@ -302,6 +302,31 @@ test('a leadership is handed over, and a removed member no longer takes part in 
   assert.deepEqual(b.committed, ['alone']);
 });
 
+test('after a slow sync, a hand-over that its successor ignores ends within the election time-out', () => {
+  const members = new Map([...'ab'].map((id) => [id, new Member(id, new SimDisk(), { founds: id === 'a' })]));
+  const a = members.get('a')!;
+  converse(members);
+  for (const type of ['add-learner', 'add-voter'] as const) {
+    assert.equal(a.group.proposeMembership({ type, nodeId: 'b' }), null);
+    converse(members);
+  }
+  a.propose('slow');
+  a.loop.run(1);
+  a.group.tick(40);
+  converse(members);
+  assert.equal(a.group.hasSlowSyncs, true);
+  a.group.transferLeadership('b');
+  a.loop.run();
+  assert.equal(a.sent.splice(0).length, 1);
+  for (let tick = 0; tick < 10; tick++) {
+    a.group.tick();
+    converse(members);
+  }
+  a.propose('next');
+  converse(members);
+  assert.deepEqual([a.committed, a.refused], [['slow', 'next'], []]);
+});
+
 test('a former leader sends nothing in the name of a member whose proposal arrives late', () => {
   const members = new Map(['a', 'b', 'c'].map((id) => [id, new Member(id, new SimDisk(), { founds: id === 'a' })]));
   const [a, b, c] = [members.get('a')!, members.get('b')!, members.get('c')!];
