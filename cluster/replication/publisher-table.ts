@@ -75,6 +75,8 @@ export class PublisherTable implements KeyRemoval {
   private keyAt = 0;
   /** The changes above the watermark, the oldest first. */
   private readonly changes = new RingQueue<Change>();
+  /** Position of the last operation that a restart has lost. It may have been a transient publish. */
+  private absentAt = -1;
   /** Number of publishers that were forgotten because there were too many. A metric. */
   forgotten = 0;
 
@@ -89,6 +91,11 @@ export class PublisherTable implements KeyRemoval {
     return entry === undefined || sequence > entry.sequence ? -1 : entry.position;
   }
 
+  /** Returns whether the log may contain later sequences of a publisher than this table knows (rule 22). */
+  mayBeBehind(publisherId: number): boolean {
+    return this.absentAt > (this.entries.get(publisherId)?.position ?? -1);
+  }
+
   /** Applies one operation of the log. */
   append(operation: Operation): void {
     if (operation.kind === OperationKind.publish) {
@@ -97,6 +104,7 @@ export class PublisherTable implements KeyRemoval {
       else if (publisherId !== 0) this.put(position, publisherId, sequence);
     } else if (operation.kind === OperationKind.forget) this.forget(operation);
     else if (operation.kind === OperationKind.bound) this.putBound(operation);
+    else if (operation.kind === OperationKind.absent) this.absentAt = operation.position;
   }
 
   get(id: number): Readonly<Entry> | null {
@@ -174,6 +182,7 @@ export class PublisherTable implements KeyRemoval {
 
   /** Undoes the effects of all operations above `last`. */
   truncate(last: number): void {
+    this.absentAt = Math.min(this.absentAt, last);
     const formerKeys = new Map<number, PublisherRow>();
     while (this.changes.length > 0 && this.changes.peekLast()!.at > last) {
       const { publisherId, sequence, position } = this.changes.pop()!.formerRow;

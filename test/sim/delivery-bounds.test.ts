@@ -112,6 +112,31 @@ test('a message that was delivered before its commit is marked when it is publis
   assert.deepEqual(await markedOf(life, 1), ['0']);
 });
 
+test('a repeated transient publish is marked by a leader that had lost the first attempt in a restart', async () => {
+  const life = await Backlog.begin(MIRRORED, 0);
+  const { leader, world } = life;
+  const [next, publisher] = life.others;
+  const publish = life.publisher(publisher!, 0, 1);
+  publish(1);
+  await world.live(500);
+  world.network.block(leader.name, publisher!.name);
+  publish(1);
+  await world.live(10);
+  publisher!.pause();
+  life.publish(1);
+  await world.live(50);
+  next!.kill();
+  world.start(next!, life.nodes);
+  await life.until(() => world.brokerOf(next!) !== null);
+  await world.live(5000);
+  await handOver(life);
+  world.network.unblockAll();
+  publisher!.resume();
+  await life.until(() => life.confirmedCount === 3);
+  const { bodies, marked } = await life.read(next!, 4);
+  assert.deepEqual([bodies, marked], [['0', '1', '2', '1'], ['1']]);
+});
+
 test('each priority has its own bound', async () => {
   const life = await Backlog.begin({ ...MIRRORED, arguments: [['x-max-priority', 2]] }, 50);
   await life.fill(50, 2);

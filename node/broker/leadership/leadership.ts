@@ -71,7 +71,7 @@ export class Leadership implements DeadlineItem {
    * those that have not ended (rule 59). All may still repeat publishes which they had sent to a former leader.
    */
   private readonly unheard: Map<string, NodeState>;
-  /** Nodes whose repeated publishes may have originals that this queue has taken, but not written yet. */
+  /** Nodes whose repeated publishes may have originals that the table of publishers lacks. */
   private readonly unsure = new LazySet<string>();
   /** The latest claim of each holder. */
   private readonly claims = new LazyMap<HolderId, readonly HeldMessage[]>();
@@ -141,7 +141,8 @@ export class Leadership implements DeadlineItem {
 
   /** Called when a node repeats publishes, and this node does not remember which of them it has taken. */
   onRepeating(nodeId: string, publisherId: number): void {
-    if (this.log?.hasUnwritten(publisherId) === true) this.unsure.add(nodeId);
+    const isUnwritten = this.log?.hasUnwritten(publisherId) === true;
+    if (isUnwritten || this.leader.replica.publishers.mayBeBehind(publisherId)) this.unsure.add(nodeId);
   }
 
   /** Returns whether a consumer may get, or may have had, another copy of a publish that is stored again (rule 22). */
