@@ -1,12 +1,13 @@
 /**
- * Goal: neither a missing route nor the expiry of their queue loses dead letters when nodes pause, fail or restart.
+ * Goal: neither a missing route nor the expiry of their queue loses dead letters when nodes pause, fail or restart. No
+ * unmarked dead letter follows its repetition.
  *
  * Method: the messages of a quorum queue expire, an event strikes its leader, and a consumer then reads the target.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { deadPlan } from './broker-scenario.ts';
-import { Backlog, QUORUM } from './support/sim-backlog.ts';
+import { Backlog, MIRRORED, QUORUM } from './support/sim-backlog.ts';
 
 const TO_DEAD = { 'dead-letter-exchange': '', 'dead-letter-routing-key': 'dead', 'message-ttl': 3000 };
 
@@ -49,5 +50,51 @@ for (const [name, strike] of Object.entries(events)) {
     await life.start();
     await assertArrived(life, 100);
     await life.until(() => life.world.definitionOf(QUORUM.name) === null);
+  });
+}
+
+const onNodes = (...names: string[]) => ({ 'ha-mode': 'nodes', 'ha-params': names });
+
+/** Each one replaces node a as the leader of the source, and holds back the dead letters that it has under way. */
+const replacements: Readonly<Record<string, (life: Backlog) => Promise<void>>> = {
+  'hands over while the target is stalled': async (life) => {
+    const [a, , ...targets] = life.nodes;
+    for (const node of targets.slice(0, 2)) node.pause();
+    await life.world.live(1200);
+    life.world.brokerOf(a!)!.driver.shedLeaders(() => {});
+    await life.until(() => life.leader !== a);
+    await life.world.live(200);
+    a!.pause();
+    for (const node of targets) node.resume();
+  },
+  'loses its link to the target, and is replaced during a pause': async (life) => {
+    life.world.network.block('a@h', 'c@h');
+    await life.world.live(300);
+    life.nodes[0]!.pause();
+    life.world.network.breakLink('a@h', 'c@h');
+  },
+};
+
+for (const [name, replace] of Object.entries(replacements)) {
+  test(`a late dead letter is marked if the leader of its source ${name}`, async () => {
+    const life = await Backlog.begin({ ...MIRRORED, policy: { ...TO_DEAD, ...onNodes('a@h', 'b@h') } }, 0, 5, false);
+    const [a, , c] = life.nodes;
+    await life.declare({ ...deadPlan(), policy: onNodes('c@h', 'd@h') }, c!);
+    for (let i = 0; i < 10; i++) await life.fill(1);
+    const reader = life.reader(c!, 'dead').consume();
+    await life.world.live(1900);
+    await replace(life);
+    await life.until(() => new Set(reader.bodies).size === 10);
+    const count = reader.deliveries.length;
+    life.world.network.unblockAll();
+    a!.resume();
+    await life.start();
+    await life.world.live(1000);
+    const late = reader.deliveries.slice(count);
+    assert.ok(late.length > 0);
+    assert.deepEqual(
+      late.filter(({ isRedelivered }) => !isRedelivered).map(({ body }) => body),
+      [],
+    );
   });
 }

@@ -109,6 +109,12 @@ export class DeadLetterWriter implements DeadLetterFlow, PublisherSink, Deadline
     return this.underWay.get(token)!.letter.isKept;
   }
 
+  /** The next leader of the source sends the dead letter again, and that copy may arrive before this one. */
+  mayBeOvertaken(token: number): boolean {
+    const dead = this.underWay.get(token)?.letter.dead;
+    return dead !== undefined && dead.sink !== null && !(isWanted(dead) && dead.sink.isWitnessed);
+  }
+
   onPublishDone(token: number, isAccepted: boolean): void {
     const copy = this.underWay.get(token)!;
     this.underWay.delete(token);

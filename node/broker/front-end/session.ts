@@ -108,6 +108,8 @@ export interface PublisherSink {
   readonly hasRoomToWait?: boolean;
   /** True if a queue that was deleted before it stored this publish has rejected it. Otherwise, that counts as accepted. */
   mustArrive?(token: number): boolean;
+  /** True if another node may have sent the same message since this publish began. It is then marked as redelivered. */
+  mayBeOvertaken?(token: number): boolean;
   /** True if the sink retries this message after a rejection. As for a link, a dead letter then counts as accepted. */
   willRetry?(message: Message): boolean;
   /**

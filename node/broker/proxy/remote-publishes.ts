@@ -117,7 +117,8 @@ export class RemotePublishes {
    */
   repeat(writer: QueueRequestHandler, mustStore: boolean): void {
     this.forEach((sequence, message, sink, slot) => {
-      const isSecond = mustStore || (this.slots.flags[slot]! & SECOND) !== 0;
+      const { flags, tokens } = this.slots;
+      const isSecond = mustStore || (flags[slot]! & SECOND) !== 0 || sink.mayBeOvertaken?.(tokens[slot]!) === true;
       if (sink.isSentAway === true) this.answer(sequence, PublishOutcome.unavailable);
       else writer.onPublish(this.queue.id, sequence, !mustStore, message, isSecond);
     });

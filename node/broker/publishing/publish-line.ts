@@ -158,6 +158,10 @@ export class PublishLine implements WaitingLine {
     return this.stays('down', message, token);
   }
 
+  mayBeOvertaken(token: number): boolean {
+    return this.sender.sink.mayBeOvertaken?.(token) === true;
+  }
+
   waitAt(gate: PublishGate): void {
     const isKnown = this.gate === gate;
     this.gate = gate;
@@ -183,6 +187,7 @@ export class PublishLine implements WaitingLine {
   flush(): void {
     while (this.waiting.length > 0 && this.state !== 'blocked' && !(this.isRetrying && this.outstanding > 0)) {
       const { token, message } = this.waiting.shift()!;
+      if (this.mayBeOvertaken(token)) message.isRepeated = true;
       const result = this.give(message, token);
       if (typeof result === 'string') {
         this.waiting.insert(this.indexFor(token), { token, message });

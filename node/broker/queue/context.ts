@@ -17,6 +17,8 @@ import type { FirstReads } from './budgets/first-reads.ts';
 import type { PublishSink, Queue } from './queue.ts';
 
 export interface DeadLetterSink {
+  /** False while another replica of the source may lead (rule 57). */
+  readonly isWitnessed: boolean;
   /** Called when the source queue may remove the message: all targets have it, or it was dropped. */
   onDeadLettered(token: number): void;
   /** Returns false if the source was deleted or has another leader. */

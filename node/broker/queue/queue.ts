@@ -49,6 +49,8 @@ export interface PublishSink {
   readonly isSentAway?: boolean;
   /** Returns true if the message must wait for a queue whose nodes have ended, instead of getting `unavailable`. */
   mayWait?(message: Message, token: number): boolean;
+  /** See `PublisherSink`. */
+  mayBeOvertaken?(token: number): boolean;
   /** Receives the result of a publish that was `pending`. */
   onPublished(queue: Queue, token: number, outcome: PublishOutcome): void;
   /**

@@ -99,7 +99,7 @@ export class PendingDeadLetters implements DeadLetterSink {
   /**
    * A hand-over does not stop dead letters, because the next leader would mark the messages that have left their lanes.
    */
-  private get isWitnessed(): boolean {
+  get isWitnessed(): boolean {
     return this.owner.boundPlanner?.isWitnessed !== false;
   }
 
