@@ -320,15 +320,16 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
     return this.newest.get(name)?.definition ?? null;
   }
 
-  /** Returns whether `node` has the only in-sync disk of a stream, or of a queue with several replicas. */
+  /** Returns whether `node` has the only in-sync disk of a stream, or of a queue that has or is getting several replicas. */
   isNeeded(node: SimNode): boolean {
     for (const { name } of this.streams) {
       const { leader, replication } = this.definitionOf(name)!;
       if ((replication?.inSync ?? [leader]).every((nodeId) => nodeId === node.nodeId)) return true;
     }
-    return this.plans.some(({ name }) => {
-      const replication = this.definitionOf(name)?.replication ?? null;
-      if (replication === null || replication.replicas.length === 1) return false;
+    return this.plans.some(({ name, policy: wanted }) => {
+      const { leader, replication = null } = this.definitionOf(name) ?? {};
+      const isGrowing = wanted?.['ha-mode'] !== undefined && wanted['ha-params'] !== 1;
+      if (replication === null || replication.replicas.length === 1) return isGrowing && leader === node.nodeId;
       const others = this.nodes.filter((other) => other !== node && replication.inSync.includes(other.nodeId));
       return replication.inSync.includes(node.nodeId) && others.length === 0;
     });

@@ -242,6 +242,8 @@ export class SimConsumer extends Taker implements ConsumerOwner {
 export class SimGetter extends Taker {
   /** By queue id: the holder, and the Queue object that got its last request. */
   private readonly holders = new Map<number, { queue: Queue; readonly holder: number }>();
+  /** True while a get without acknowledgement has no answer. A client that closes then would lose the message. */
+  private awaitsAutoAck = false;
 
   protected begin(connection: SimConnection): void {
     this.next(connection);
@@ -249,6 +251,7 @@ export class SimGetter extends Taker {
 
   protected forget(): void {
     this.holders.clear();
+    this.awaitsAutoAck = false;
   }
 
   private next(connection: SimConnection): void {
@@ -271,7 +274,9 @@ export class SimGetter extends Taker {
       own.queue = now; // if the channel closes meanwhile, it releases its messages in this queue
       now.get(holder, isAutoAck, sink, token);
     };
+    this.awaitsAutoAck = isAutoAck;
     connection.ask(queue, how, (reply) => {
+      this.awaitsAutoAck = false;
       this.world.tally(`get: ${reply.type}`);
       if (reply.type === 'got') {
         const { epoch, position, message, isRedelivered } = reply;
@@ -283,14 +288,15 @@ export class SimGetter extends Taker {
             own.queue.settle(holder, epoch, position, outcome),
           );
       }
-      this.next(connection);
+      if (this.isStopped) this.stop();
+      else this.next(connection);
     });
   }
 
   override stop(): void {
     super.stop();
     const { connection } = this;
-    if (connection === null) return;
+    if (connection === null || this.awaitsAutoAck) return;
     for (const { queue, holder } of this.holders.values()) {
       this.world.ledger.onReleased(connection, holder);
       queue.release(holder);
