@@ -58,6 +58,7 @@ class Graveyard {
   die(queue: FakeQueue, dead: Message, reason: DeathReason = 'rejected'): void {
     const sink = {
       onDeadLettered: (token: number) => this.answered.push(token),
+      isWitnessed: true,
       isWaitingFor: () => this.isWaiting,
       onDeadLetterRoom: () => {},
     };
