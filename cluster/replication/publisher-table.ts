@@ -13,8 +13,10 @@
 
 import { invariant } from '../../proto/base/invariant.ts';
 import { LazyMap } from '../../proto/base/lazy-map.ts';
+import { PositionSet } from '../../proto/base/position-set.ts';
 import { RingQueue } from '../../proto/base/ring-queue.ts';
 import { pushed } from '../../proto/base/short-lists.ts';
+import { publisherOf } from '../../proto/entry/entry-codec.ts';
 import { BOUND_ID_MIN, KEYED_ID_MIN } from '../../proto/entry/message.ts';
 import { isBoundId, type Operation, OperationKind, type PublisherRow } from '../../proto/entry/operation.ts';
 import { type KeyRemoval, RecentKeys } from '../../proto/entry/recent-keys.ts';
@@ -75,8 +77,8 @@ export class PublisherTable implements KeyRemoval {
   private keyAt = 0;
   /** The changes above the watermark, the oldest first. */
   private readonly changes = new RingQueue<Change>();
-  /** Position of the last operation that a restart has lost. It may have been a transient publish. */
-  private absentAt = -1;
+  /** The operations that a restart has lost, so that this table may lack their sequences (rule 30). Usually null. */
+  private absent: PositionSet | null = null;
   /** Number of publishers that were forgotten because there were too many. A metric. */
   forgotten = 0;
 
@@ -91,9 +93,21 @@ export class PublisherTable implements KeyRemoval {
     return entry === undefined || sequence > entry.sequence ? -1 : entry.position;
   }
 
-  /** Returns whether the log may contain later sequences of a publisher than this table knows (rule 22). */
+  /** Returns whether the log may contain later sequences of a publisher than this table knows. */
   mayBeBehind(publisherId: number): boolean {
-    return this.absentAt > (this.entries.get(publisherId)?.position ?? -1);
+    const position = this.entries.get(publisherId)?.position ?? -1;
+    return this.absent?.within(position + 1, Number.MAX_SAFE_INTEGER).isEmpty === false;
+  }
+
+  /** Learns the sequence of a transient message that was fetched again, as if its publish had never been lost. */
+  restore(position: number, message: Buffer): void {
+    if (this.absent?.has(position) !== true || this.entries.size >= PUBLISHERS_MAX) return;
+    const { publisherId, sequence } = publisherOf(message);
+    if (publisherId === 0 || publisherId >= KEYED_ID_MIN || this.positionOf(publisherId, sequence) >= 0) return;
+    let index = this.changes.length;
+    while (index > 0 && this.changes.at(index - 1).at > position) index--;
+    this.changes.insert(index, new Change(position, publisherId, sequence, this.entries.get(publisherId)));
+    this.entries.set(publisherId, new Entry(sequence, position));
   }
 
   /** Applies one operation of the log. */
@@ -104,7 +118,10 @@ export class PublisherTable implements KeyRemoval {
       else if (publisherId !== 0) this.put(position, publisherId, sequence);
     } else if (operation.kind === OperationKind.forget) this.forget(operation);
     else if (operation.kind === OperationKind.bound) this.putBound(operation);
-    else if (operation.kind === OperationKind.absent) this.absentAt = operation.position;
+    else if (operation.kind === OperationKind.absent) {
+      this.absent ??= new PositionSet();
+      this.absent.add(operation.position, operation.position);
+    }
   }
 
   get(id: number): Readonly<Entry> | null {
@@ -161,6 +178,7 @@ export class PublisherTable implements KeyRemoval {
   }
 
   private forget({ position, numbers }: Operation): void {
+    if (numbers[1] === PUBLISHER_ID_MAX) this.absent = null; // no earlier sequence may return (rule 40)
     for (let i = 0; i < numbers.length; i += 2) {
       for (const [publisherId, entry] of this.entries) {
         if (publisherId >= numbers[i]! && publisherId <= numbers[i + 1]!) this.drop(position, publisherId, entry);
@@ -182,7 +200,7 @@ export class PublisherTable implements KeyRemoval {
 
   /** Undoes the effects of all operations above `last`. */
   truncate(last: number): void {
-    this.absentAt = Math.min(this.absentAt, last);
+    this.absent?.remove(last + 1, Number.MAX_SAFE_INTEGER);
     const formerKeys = new Map<number, PublisherRow>();
     while (this.changes.length > 0 && this.changes.peekLast()!.at > last) {
       const { publisherId, sequence, position } = this.changes.pop()!.formerRow;
@@ -238,5 +256,6 @@ export class PublisherTable implements KeyRemoval {
     for (const row of publishers) this.entries.set(row.publisherId, new Entry(row.sequence, row.position));
     this.setKeys(rows.filter(({ publisherId }) => publisherId >= KEYED_ID_MIN));
     this.changes.clear();
+    this.absent = null;
   }
 }

@@ -358,6 +358,7 @@ export class Replica implements ReplicaLogListener {
     const { position } = entry;
     if (!this.lacks(position)) return false;
     this.log.insert(entry);
+    if (!entry.isPersistent) this.publishers.restore(position, entry.entry);
     this.holes.remove(position, position);
     this.wanted?.remove(position, position);
     return true;

@@ -135,6 +135,13 @@ export function writeEntry(
   return at;
 }
 
+/** Returns the publisher of an encoded entry. Both numbers are 0 if it has none. */
+export function publisherOf(entry: Buffer): Pick<Message, 'publisherId' | 'sequence'> {
+  const hasPublisher = entry.length >= FIXED_BYTES + 12 && (readU16LE(entry, 4) & FLAG_PUBLISHER) !== 0;
+  if (!hasPublisher) return { publisherId: 0, sequence: 0 };
+  return { publisherId: readU48LE(entry, FIXED_BYTES), sequence: readU48LE(entry, FIXED_BYTES + 6) };
+}
+
 function flagsOf(item: QueuedMessage, message: Message): number {
   let flags = item.isPersistent ? FLAG_PERSISTENT : 0;
   if (item.isRedelivered) flags |= FLAG_REDELIVERED;

@@ -112,29 +112,47 @@ test('a message that was delivered before its commit is marked when it is publis
   assert.deepEqual(await markedOf(life, 1), ['0']);
 });
 
-test('a repeated transient publish is marked by a leader that had lost the first attempt in a restart', async () => {
-  const life = await Backlog.begin(MIRRORED, 0);
-  const { leader, world } = life;
-  const [next, publisher] = life.others;
-  const publish = life.publisher(publisher!, 0, 1);
-  publish(1);
-  await world.live(500);
-  world.network.block(leader.name, publisher!.name);
-  publish(1);
+/**
+ * Node b restarts with the transient publish '0' above its watermark, and later leads. Node e has missed the answer, and
+ * repeats that publish.
+ */
+async function repeatToRestarted(whileDown: (life: Backlog) => Promise<void>): Promise<Backlog> {
+  const policy = { ...MIRRORS, 'ha-mode': 'nodes', 'ha-params': ['a@h', 'b@h', 'c@h'] };
+  const life = await Backlog.begin({ ...MIRRORED, policy }, 0, 5, true, 1e6);
+  const { world, nodes } = life;
+  const [a, b, c, , e] = nodes;
+  c!.pause();
+  world.network.block(a!.name, e!.name);
+  life.publish(1, e!, 0, 1);
   await world.live(10);
-  publisher!.pause();
-  life.publish(1);
-  await world.live(50);
-  next!.kill();
-  world.start(next!, life.nodes);
-  await life.until(() => world.brokerOf(next!) !== null);
+  e!.pause();
+  await life.fill(1);
+  b!.kill();
+  c!.resume();
+  await whileDown(life);
+  world.start(b!, nodes);
   await world.live(5000);
+  c!.kill();
   await handOver(life);
   world.network.unblockAll();
-  publisher!.resume();
-  await life.until(() => life.confirmedCount === 3);
-  const { bodies, marked } = await life.read(next!, 4);
-  assert.deepEqual([bodies, marked], [['0', '1', '2', '1'], ['1']]);
+  e!.resume();
+  await life.until(() => life.confirmedCount === 2);
+  return life;
+}
+
+test('a leader recognises a transient publish that it had lost in a restart and has fetched again', async () => {
+  assert.deepEqual(await markedOf(await repeatToRestarted(async () => {}), 2), []);
+});
+
+test('a leader marks the repetition of a transient publish that was consumed during its restart', async () => {
+  const life = await repeatToRestarted(async (during) => {
+    const reader = during.reader(during.leader).consume();
+    await during.until(() => reader.deliveries.length === 2);
+    reader.settleAll();
+    reader.close();
+    await during.world.live(1200);
+  });
+  assert.deepEqual(await markedOf(life, 1), ['0']);
 });
 
 test('each priority has its own bound', async () => {

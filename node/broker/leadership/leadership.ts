@@ -141,8 +141,11 @@ export class Leadership implements DeadlineItem {
 
   /** Called when a node repeats publishes, and this node does not remember which of them it has taken. */
   onRepeating(nodeId: string, publisherId: number): void {
-    const isUnwritten = this.log?.hasUnwritten(publisherId) === true;
-    if (isUnwritten || this.leader.replica.publishers.mayBeBehind(publisherId)) this.unsure.add(nodeId);
+    if (this.log === null) return;
+    // An original whose sequence is unknown is not in the queue, so it matters only if a consumer has had it (rule 30).
+    const { isOpen, lanes } = this.log.deliveryBound.inherited;
+    const mayBeConsumed = (isOpen || lanes.size > 0) && this.leader.replica.publishers.mayBeBehind(publisherId);
+    if (mayBeConsumed || this.log.hasUnwritten(publisherId)) this.unsure.add(nodeId);
   }
 
   /** Returns whether a consumer may get, or may have had, another copy of a publish that is stored again (rule 22). */

@@ -14,7 +14,7 @@ export const BROKER_SEEDS: readonly { readonly seed: number; readonly found: str
   { seed: 5830800, found: 'publishes that a link had lost were marked because those of another node were deferred' },
   { seed: 2082022791, found: 'later publishes overtook earlier ones while their queue got its first replicas' },
   { seed: 2082000360, found: 'the check compared replicas before a follower had applied the expiry of a message' },
-  { seed: 2082317666, found: 'a leader that had lost a transient publish in a restart did not mark its repetition' },
+  { seed: 2082317666, found: 'a leader that had lost a transient publish in a restart stored it twice, unmarked' },
   { seed: 2082300452, found: 'after a slow sync, a failed hand-over of the controller stopped all changes for 10 s' },
   { seed: 2082318903, found: 'the unmarked dead letter of a former leader arrived after its marked repetition' },
 ];

@@ -78,14 +78,20 @@ export class Backlog {
   confirmedCount = 0;
 
   /** @param isLevel false for the faster store, which lacks the format of the database */
-  constructor(nodeCount = 3, isLevel = true) {
-    this.world = new BrokerWorld(1, { replicaLagMaxMs: 2000, tailBytesMax: 0, windowBytesMax: 1e6, isLevel });
+  constructor(nodeCount = 3, isLevel = true, tailBytesMax = 0) {
+    this.world = new BrokerWorld(1, { replicaLagMaxMs: 2000, tailBytesMax, windowBytesMax: 1e6, isLevel });
     this.nodes = ['a@h', 'b@h', 'c@h', 'd@h', 'e@h'].slice(0, nodeCount).map((name) => this.world.addNode(name));
   }
 
   /** @param count the number of confirmed messages, whose bodies are their numbers from 0 */
-  static async begin(plan: QueuePlan, count: number, nodeCount = 3, isLevel = true): Promise<Backlog> {
-    const life = new Backlog(nodeCount, isLevel);
+  static async begin(
+    plan: QueuePlan,
+    count: number,
+    nodeCount = 3,
+    isLevel = true,
+    tailBytesMax = 0,
+  ): Promise<Backlog> {
+    const life = new Backlog(nodeCount, isLevel, tailBytesMax);
     await life.start();
     await life.until(() =>
       life.world.serving.every(({ member }) => featureLevelOf(member.metadata.view) === FEATURE_LEVEL),
