@@ -2,7 +2,7 @@
  * Goal: neither a missing route nor the expiry of their queue loses dead letters when nodes pause, fail or restart. No
  * unmarked dead letter follows its repetition.
  *
- * Method: the messages of a quorum queue expire, an event strikes its leader, and a consumer then reads the target.
+ * Method: the messages of a replicated queue expire, an event strikes its leader, and a consumer then reads the target.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
