@@ -189,10 +189,12 @@ test('a delayed exchange is added, and its messages are counted, paged, found an
   await dialog.getByLabel('Routes like').selectOption('topic');
   await submit('Add exchange');
   assert.deepEqual((await api.ok('GET', '/api/exchanges/%2F/later')).arguments, { 'x-delayed-type': 'topic' });
-  const publish = (i: number) => {
+  await declare('queue', 'due');
+  await bind('later', 'due', { routing_key: '#' });
+  const publish = async (i: number) => {
     const properties = { message_id: `order-${i}`, headers: { 'x-delay': 3_600_000 } };
     const message = { properties, routing_key: `key-${i % 2}`, payload: `<b>${i}</b>`, payload_encoding: 'string' };
-    return api.ok('POST', '/api/exchanges/%2F/later/publish', message);
+    assert.equal((await api.ok('POST', '/api/exchanges/%2F/later/publish', message)).routed, true);
   };
   for (let i = 0; i < 22; i++) await publish(i);
   await follow('later');
@@ -213,7 +215,7 @@ test('a delayed exchange is added, and its messages are counted, paged, found an
   await submit('Delete all messages');
   await see('11 messages cancelled');
   await click('Delete…');
-  await see('0 bindings and 0 delayed messages will be deleted');
+  await see('1 binding and 0 delayed messages will be deleted');
   await publish(0);
   await click('Delete with 0 messages');
   await submit('Delete with 1 message');
