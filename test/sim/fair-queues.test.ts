@@ -66,6 +66,44 @@ for (const plan of [QUORUM, MIRRORED] as readonly QueuePlan[]) {
   }
 }
 
+const slowWorkers = [
+  { limit: 'the prefetch', prefetch: 3, policy: {} },
+  { limit: 'max-unacked', prefetch: 0, policy: { 'max-unacked': 3 } },
+  { limit: 'delivery-rate', prefetch: 0, policy: { 'delivery-rate': 40 } },
+];
+
+for (const { limit, prefetch, policy } of slowWorkers) {
+  test(`a failover does not stop the groups that ${limit} has kept waiting`, async () => {
+    const keys = Array.from({ length: 12 }, (_, i) => `customer ${i}`);
+    const life = await Backlog.begin({ ...QUORUM, policy: { ...SLOW, ...policy } }, 0);
+    const { leader, others, world } = life;
+    send(life, leader, keys);
+    await life.until(() => life.confirmedCount === keys.length);
+    const first = life.reader(leader).consume(prefetch);
+    await world.live(1200);
+    leader.kill();
+    const next = life.reader(others[0]!).consume(0, true);
+    await world.live(INTERVAL_MS / 2);
+    assert.deepEqual([first.bodies, next.bodies], [keys.slice(0, 3), keys.slice(3)]);
+  });
+}
+
+for (const plan of [QUORUM, MIRRORED] as readonly QueuePlan[]) {
+  test(`${plan.type}: with a TTL of 0, a job expires only if no worker has room or its group rests`, async () => {
+    const life = await Backlog.begin({ ...plan, policy: { ...plan.policy, ...SLOW, 'message-ttl': 0 } }, 0);
+    const { leader, world } = life;
+    const worker = life.reader(leader).consume(4);
+    await world.live(1000);
+    for (const keys of [['a'], ['a', 'b', 'c', 'b', 'd', 'e']]) {
+      send(life, leader, keys);
+      await world.live(200);
+    }
+    worker.settleAll();
+    await world.live(2 * INTERVAL_MS);
+    assert.deepEqual(worker.bodies, ['a', 'b', 'c', 'd']);
+  });
+}
+
 test('a group keeps its rate whenever the leader fails around its delivery, also among many groups', async () => {
   const keys = Array.from({ length: 600 }, (_, i) => `customer ${i}`);
   for (const deliveredCount of [1, keys.length]) {

@@ -23,6 +23,7 @@ export interface ContentsOwner extends Queue, CheckedQueue {
   readonly unsettledCount: number;
   readonly unsettled: { all(): Iterable<{ readonly items: PositionMap }>; holderOf(position: number): HolderId | null };
   readonly released: { readonly isRequeuing: boolean };
+  readonly dispatcher: { hasRoomFor(count: number): boolean };
   /** Schedules `flush` for the end of this turn. */
   wake(): void;
   /** Delivers as much as possible. Returns true if all ready messages were offered to the consumers. */

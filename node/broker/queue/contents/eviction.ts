@@ -101,7 +101,8 @@ export class Eviction {
 
   isExpired(item: QueuedMessage): boolean {
     const expiresAtMs = this.expiryOf(item);
-    return expiresAtMs !== 0 && expiresAtMs <= this.contents.timeMs && item.position < this.freshFrom;
+    if (expiresAtMs === 0 || expiresAtMs > this.contents.timeMs || item.position >= this.freshFrom) return false;
+    return this.contents.groups?.rate.isReserved(item.position) !== true;
   }
 
   evict(item: QueuedMessage, reason: 'maxlen' | 'expired'): void {
@@ -281,6 +282,7 @@ export class Eviction {
     const { groups } = this.contents;
     const { readyEnd } = this.contents.intake;
     this.freshFrom = groups === null ? readyEnd : Math.min(readyEnd, groups.backlog.uncommittedPosition);
+    groups?.rate.onOffered();
   }
 
   expire(): void {

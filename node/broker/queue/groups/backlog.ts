@@ -285,6 +285,8 @@ export class Backlog implements LinesOwner, AsideUser {
     const early = preferred === null ? null : this.takeEarly(preferred);
     if (early !== null) return early;
     for (; this.stepsLeft > 0; this.stepsLeft--) {
+      const { reservedCount } = this.rate;
+      if (reservedCount > 0 && !this.queue.dispatcher.hasRoomFor(reservedCount + 1)) return null;
       const lane = lanes.choose(this.nextIn);
       if (lane === null) return null;
       const lines = this.linesOf(lane);
@@ -295,10 +297,12 @@ export class Backlog implements LinesOwner, AsideUser {
         if (unsorted !== null && isUncommitted(unsorted)) this.uncommittedPosition = unsorted.position;
         return null;
       }
-      if (!this.isInRate(line.group)) continue;
       const item = lines.passed.get(line.first);
       if (item === null) return null;
-      if (!eviction.isExpired(item)) return this.serve(lines, line, item);
+      if (!eviction.isExpired(item)) {
+        if (this.isInRate(line.group, item)) return this.serve(lines, line, item);
+        continue;
+      }
       if (!eviction.mayDie) return null;
       lane.takePassed(item);
       eviction.evict(lane.handOut(item), 'expired');
@@ -312,12 +316,12 @@ export class Backlog implements LinesOwner, AsideUser {
     const line = lines?.lineOf(item) ?? null;
     if (line === null || this.isBlocked(line.group) || this.contents.eviction.isExpired(item)) return null;
     const isOldest = item.position === line.first && item.position < lines!.unsortedFrom;
-    const mayGo = (isOldest || this.settings.concurrency > 1) && this.isInRate(line.group);
+    const mayGo = (isOldest || this.settings.concurrency > 1) && this.isInRate(line.group, item);
     return mayGo ? this.serve(lines!, line, item) : null;
   }
 
-  private isInRate(group: Group): boolean {
-    return this.isExempt(group) || this.rate.admits(group);
+  private isInRate(group: Group, { position }: QueuedMessage): boolean {
+    return this.isExempt(group) || this.rate.admits(group, position);
   }
 
   private serve(lines: LaneLines, line: Line, item: QueuedMessage): QueuedMessage | null {

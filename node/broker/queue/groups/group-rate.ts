@@ -3,7 +3,8 @@
  * is kept meanwhile, even without messages, so that emptying a group does not reset its rate.
  *
  * After a change of leader, the groups that may have been served rest. `ServedGroups` names them if the queue is
- * replicated and the interval is long. Otherwise, all groups rest.
+ * replicated and the interval is long. Otherwise, all groups rest. A delivery that waits for its note is reserved: it uses
+ * the room of a consumer, so that no further group is noted needlessly, and its message does not expire.
  */
 import type { LogBarrier, QueueLog } from '../../../../storage/messages/message-store.ts';
 import { Heap } from '../collections/heap.ts';
@@ -33,8 +34,10 @@ export class GroupRate implements LogBarrier {
   private readonly served: ServedGroups | null;
   /** Returns the latest time at which a former leader may have served a key. Null unless it has left complete notes. */
   private formerServedAtMs: ((key: string) => number) | null = null;
-  /** The groups that rest until their notes are committed. */
-  private noting: Group[] = [];
+  /** The groups that rest until their notes are committed, by the position of the message to deliver. */
+  private noting = new Map<number, Group>();
+  /** The same after the commit, until the consumers were served. */
+  private noted: ReadonlyMap<number, Group> | null = null;
 
   constructor(owner: RateOwner, context: QueueContext) {
     this.owner = owner;
@@ -62,9 +65,18 @@ export class GroupRate implements LogBarrier {
     return this.resting.length;
   }
 
-  /** True while groups rest only for a commit. */
-  get isCommitting(): boolean {
-    return this.noting.length > 0;
+  /** The number of deliveries that wait only for a commit. */
+  get reservedCount(): number {
+    return this.noting.size;
+  }
+
+  isReserved(position: number): boolean {
+    return this.noting.has(position) || this.noted?.has(position) === true;
+  }
+
+  /** Called when all ready messages were offered to the consumers. */
+  onOffered(): void {
+    this.noted = null;
   }
 
   /** True while all groups must rest. */
@@ -86,20 +98,22 @@ export class GroupRate implements LogBarrier {
   }
 
   /** Returns whether a group that does not rest may have a delivery now. If not, it begins to rest. */
-  admits(group: Group): boolean {
+  admits(group: Group, position: number): boolean {
     if (this.formerServedAtMs !== null && group.servedAtMs === null) {
       if (this.rest(group, this.formerServedAtMs(group.key), this.context.clock.monotonicMs())) return false;
     }
     if (!this.isNoting || this.served!.request(group.key, this.context.messageTime.nowMs(), this.intervalMs))
       return true;
     group.isResting = true;
-    if (this.noting.push(group) === 1) this.owner.log.barrier(this, 0);
+    if (this.noting.set(position, group).size === 1) this.owner.log.barrier(this, 0);
     return false;
   }
 
   /** A group that was added after the request for this barrier asks again. */
   onBarrier(): void {
-    const groups = this.noting.splice(0);
+    const groups = [...this.noting.values()];
+    this.noted = this.noting;
+    this.noting = new Map();
     for (const group of groups) group.isResting = false;
     this.owner.onNoted(groups);
   }
@@ -131,6 +145,6 @@ export class GroupRate implements LogBarrier {
   /** Forgets the groups. If one was resting, all of them rest once. */
   reset(): void {
     if (this.resting.takeAll().length > 0) this.unknownAtMs = this.context.clock.monotonicMs();
-    this.noting = [];
+    this.noting.clear();
   }
 }

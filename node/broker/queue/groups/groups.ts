@@ -115,7 +115,7 @@ export class Groups implements LogBarrier {
   get expectsReady(): boolean {
     if (this.step !== 'open') return this.contents.lanes.count > 0;
     const hasWaiting = (groups: readonly Group[]): boolean => groups.some(({ line }) => line !== null);
-    if (this.hasNext || this.rate.isCommitting) return true;
+    if (this.hasNext || this.rate.reservedCount > 0) return true;
     return hasWaiting(this.ended) || [...this.committing.values()].some(hasWaiting);
   }
 
