@@ -120,7 +120,8 @@ function ownOptionsOf(commands: readonly FlagOwner[]): readonly Option[] {
   const flags = [HELP_FLAG, ...commands.flatMap((command) => command.flags)];
   return [...new Map(flags.map((flag) => [flag.split(' ')[0], flag])).values()].map((flag) => {
     const option = new Option(withShortFlag(flag.replace(REPEATED, '')));
-    return flag.endsWith(REPEATED) ? option.argParser(joined) : option;
+    if (flag.endsWith(REPEATED)) return option.argParser(joined);
+    return option.required ? option.argParser((value, former) => only(option, value, former)) : option;
   });
 }
 
@@ -137,6 +138,11 @@ function newProgram(own: readonly Option[]): Command {
 
 function joined(value: string, former: unknown): string {
   return typeof former === 'string' ? `${former}${VALUE_SEPARATOR}${value}` : value;
+}
+
+function only({ long }: Option, value: string, former: unknown): string {
+  if (former === undefined || former === value) return value;
+  throw new UsageMistake(`${long} takes only one value`);
 }
 
 /** Returns the first word that is neither an option nor its value, or ''. The options may be invalid. */

@@ -31,6 +31,13 @@ test('own options may precede the command, have short forms, and can be repeated
   }
 });
 
+test('a second value of an option that takes one is refused, because it would replace a filter', () => {
+  const parse = (line: string) => parseLine(line.split(' '), cliCommands).options;
+  assert.throws(() => parse('delete_messages q --routing-key a --routing-key b'), /--routing-key takes only one value/);
+  assert.deepEqual(parse('delete_messages q --routing-key a --routing-key a').own, { routingKey: 'a' });
+  assert.equal(parse('-p a list_queues -p b').vhost, 'b'); // a wrapper script may set a common option
+});
+
 test('a command accepts the options that it declares beside its usage line, and no others', async () => {
   const errorOf = async (...words: string[]) => (await run(words)).err.split('\n')[0];
   assert.match(String(await errorOf('migrate', 'start', '--mqtt-url', 'u', '--stomp-url', 'u')), /migrate start/);
