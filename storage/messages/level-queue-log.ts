@@ -399,6 +399,7 @@ export class LevelQueueLog implements QueueLog, CommitSource, TiedSource {
   end(done: () => void): void {
     const onBarrier = (): void => {
       this.isEnded = true;
+      for (const lane of this.lanes) lane?.end();
       done();
     };
     this.barrier({ onBarrier }, 0);

@@ -59,7 +59,9 @@ export class QueuePath {
         chain.add(item);
         return chain;
       }
-      if (chain.isIdle) this.transient.splice(i--, 1);
+      if (!chain.isIdle) continue;
+      chain.dead.isEnded = true;
+      this.transient.splice(i--, 1);
     }
     if (this.transient.length >= TRANSIENT_CHAINS_MAX) {
       item.storeState = StoreState.none;
@@ -102,7 +104,12 @@ export class QueuePath {
     return bytes;
   }
 
+  end(): void {
+    for (const chain of [this.persistent, ...this.transient]) chain.dead.isEnded = true;
+  }
+
   abandon(): void {
+    this.end();
     this.persistent.abandon();
     for (const chain of this.transient) chain.abandon();
   }

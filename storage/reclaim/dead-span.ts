@@ -29,6 +29,8 @@ export class DeadSpan {
   bytes = 0;
   /** Disk space per deleted byte. It is below 1 after a rewrite has shown that the messages are compressed. */
   diskShare = 1;
+  /** True once the chain is no longer in use. */
+  isEnded = false;
   private readonly live: { readonly bodyBytes: number };
   private readonly records: KeySpace;
   private readonly parts: KeySpace;

@@ -13,6 +13,7 @@
  *
  * Source: LevelDB db/db_impl.cc (CompactRange, PickLevelForMemTableOutput); docs/internals/storage.md.
  */
+import { ownBytes } from '../../proto/base/bytes/copy-bytes.ts';
 import { asError } from '../../proto/base/text/error-text.ts';
 import type { CommitSource, Database, SpaceWatch } from '../database/database.ts';
 import {
@@ -99,6 +100,11 @@ export class Reclaimer implements CommitSource {
     if (shared !== null && shared.rangesWith(0).length + shared.filesWith(0).length > 0) this.startLooking();
   }
 
+  /** The number of key ranges that wait for a rewrite. */
+  get rangeCount(): number {
+    return this.spans.size + this.runs.length;
+  }
+
   /** Registers a chain that has deleted something. */
   addSpan(span: DeadSpan): void {
     this.spans.add(span);
@@ -110,7 +116,7 @@ export class Reclaimer implements CommitSource {
    * @param bytes the approximate size; Infinity if an earlier process deleted the range and the size is unknown
    */
   addRun(first: Buffer, last: Buffer, bytes: number): void {
-    this.runs.push({ first, last, bytes });
+    this.runs.push({ first: ownBytes(first), last: ownBytes(last), bytes });
     if (this.runs.length > RUNS_MAX) this.runs = joinedPairs(this.runs);
     this.startLooking();
   }
@@ -148,6 +154,7 @@ export class Reclaimer implements CommitSource {
     if (this.isWorking || this.isClosed || !this.db.isOpen) return;
     if (this.db.reopens !== this.reopens) this.leftOver = 0;
     this.reopens = this.db.reopens;
+    this.releaseEnded();
     const pending = this.pendingBytes();
     const load = this.measureLoad(pending);
     if (load !== this.load) this.leftOver = 0;
@@ -175,6 +182,15 @@ export class Reclaimer implements CommitSource {
       if (this.db.isOpen) throw error;
     } finally {
       this.isWorking = false;
+    }
+  }
+
+  /** Turns the spans of ended chains into runs, whose number is limited. Under load, no rewrite may ever remove them. */
+  private releaseEnded(): void {
+    for (const span of this.spans) {
+      if (!span.isEnded) continue;
+      this.spans.delete(span);
+      if (span.isThere) for (const { first, last, bytes } of span.take().keys) this.addRun(first, last, bytes);
     }
   }
 

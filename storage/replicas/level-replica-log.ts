@@ -514,7 +514,10 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog, TiedS
     this.isRemoved = true;
     this.upkeep.stop();
     this.reads.stop();
-    for (const chain of this.chains) chain.forgetAll();
+    for (const chain of this.chains) {
+      chain.forgetAll();
+      chain.dead.isEnded = true;
+    }
     this.store.forgetLog(this.queueId);
     this.store.database.markDirty(this);
   }

@@ -177,6 +177,40 @@ test('a backlog that is being drained quickly is not rewritten before most of it
   await bench.end();
 });
 
+const shortLives: Record<string, (bench: Bench, replicas: LevelReplicaStore, id: number) => Promise<void>> = {
+  async queues(bench, _replicas, id) {
+    const listener = new Listener();
+    const log = bench.store.open(id, 1, listener);
+    await consume(log, listener, await publish(log, listener, 0, 1, () => Buffer.from('small')));
+    log.remove();
+  },
+  async replicas(_bench, replicas, id) {
+    const log = replicas.open(id, new ReplicaListener());
+    log.append(publishOperation(0, true, 1, 0, Buffer.from('small')));
+    log.commit(0, []);
+    await until(() => log.isWritten);
+    log.settle(0, 0);
+    await until(() => log.isWritten);
+    log.remove();
+  },
+};
+
+for (const [kind, live] of Object.entries(shortLives)) {
+  test(`deleted ${kind} that are not worth a rewrite do not pile up in memory`, async () => {
+    const bench = await Bench.make();
+    const replicas = await bench.openReplicas();
+    await until(() => bench.store.sweeper.isIdle);
+    await bench.looks(); // for the ranges that each start checks
+    await Promise.all(Array.from({ length: 1500 }, (_, i) => live(bench, replicas, i + 1)));
+    await until(() => bench.store.sweeper.isIdle);
+    await bench.looks();
+    const { compactions, rangeCount } = bench.store.reclaimer;
+    assert.equal(compactions, 0);
+    assert.ok(rangeCount > 0 && rangeCount <= 1024, `${rangeCount} ranges`);
+    await bench.end();
+  });
+}
+
 test('a few old unacknowledged messages do not keep the space of the messages around them', async () => {
   const bench = await Bench.make();
   const listener = new Listener();
