@@ -80,6 +80,7 @@ export const edges = () => [
 /** Limits that would be reached too late. What grows until then would look like a leak. */
 export const limits = [
   { file: 'storage/database/renewal.ts', from: 'var RENEWAL_BYTES_MIN=', to: '$&1/1024*' },
+  { file: 'storage/database/key-value.ts', from: 'var SLABS_MAX=8;', to: 'var SLABS_MAX=2;' },
   { file: 'proto/entry/recent-keys.ts', from: 'var RECENT_KEYS_MAX=1e5;', to: 'var RECENT_KEYS_MAX=300;' },
 ];
 
