@@ -80,10 +80,19 @@ export class Planners {
   onChanges(changes: readonly Change[]): void {
     for (const { table, before, after } of changes) {
       if (table === 'policies' || table === 'operatorPolicies') this.hasNewPolicies = true;
+      if (table === 'vhosts' && after === null) this.removeTasksOf(before!.name);
       if (table === 'parameters' && (after ?? before)!.component === LINK_STATE) continue;
       const isObject = table === 'exchanges' || (table === 'queues' && before?.id !== after?.id);
       if (isObject ? this.dependsOnObjects : ['parameters', 'policies', 'cluster'].includes(table)) this.schedule();
     }
+  }
+
+  /** This does not wait for the planners, because the tasks could act in a new vhost with the same name meanwhile. */
+  private removeTasksOf(vhost: string): void {
+    for (const { tasks } of this.planners) {
+      for (const [key, { plan, remove }] of tasks) if (plan.vhost === vhost && tasks.delete(key)) remove(true);
+    }
+    this.schedule();
   }
 
   private schedule(): void {
