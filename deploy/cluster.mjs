@@ -168,12 +168,19 @@ async function startAgain(plan, cookieFile) {
   // Wait briefly: the exit of a process may be reported after a signal that was sent later.
   await new Promise((resume) => setTimeout(resume, pollMs));
   if (values.demo) await clearRemovedNodes(plan).catch(report);
-  for (const node of plan) {
-    const ports = await reusablePorts(node);
-    if (!isStopping && !children.has(node.name)) start(node, plan, cookieFile, ports);
-  }
-  const nodes = await Promise.all(plan.map(ready));
+  const nodes = await Promise.all(plan.map((node) => startNodeAgain(node, plan, cookieFile)));
   publish(nodes.map((node, i) => node ?? currentNodes[i]));
+}
+
+/** A connection can take a former port before the node listens on it. The node then fails, and gets new ports. */
+async function startNodeAgain(node, plan, cookieFile) {
+  for (const ports of [await reusablePorts(node), {}]) {
+    if (!isStopping && !children.has(node.name)) start(node, plan, cookieFile, ports);
+    const child = children.get(node.name);
+    const serving = await ready(node);
+    if (serving !== null || child?.exitCode !== 1) return serving;
+  }
+  return null;
 }
 
 /**

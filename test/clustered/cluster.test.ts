@@ -3,7 +3,9 @@
  * nodes are killed.
  */
 import assert from 'node:assert/strict';
+import { join } from 'node:path';
 import { test } from 'node:test';
+import { repositoryRoot } from '../support/repository-root.ts';
 import { eventually } from '../support/wait-for.ts';
 import { bodies, clientOf, control, LocalCluster, type LocalNode, publish, take } from './support/local-cluster.ts';
 
@@ -127,4 +129,13 @@ test('operators see the whole cluster from each node, and can remove a dead one'
   await control(second!, 'forget_cluster_node', 'warren3@localhost');
   await cancelled;
   assert.equal(await names('disk_nodes'), 'warren1@localhost,warren2@localhost');
+});
+
+test('the script restarts a node on new ports if its former port is taken while it starts', async (context) => {
+  const cluster = new LocalCluster(context, join(repositoryRoot, 'dist/test/support/broker/displaced-warren.js'));
+  const [before] = await cluster.start();
+  process.kill(before!.pid, 'SIGKILL');
+  const after = await cluster.restarted(before!);
+  assert.notEqual(after.ports.amqp, before!.ports.amqp);
+  await clientOf(context, after);
 });
