@@ -81,6 +81,8 @@ export const edges = () => [
 export const limits = [
   { file: 'storage/database/renewal.ts', from: 'var RENEWAL_BYTES_MIN=', to: '$&1/1024*' },
   { file: 'storage/database/key-value.ts', from: 'var SLABS_MAX=8;', to: 'var SLABS_MAX=2;' },
+  // The journal's buffer is replaced at random moments, and then grows again. That can hide a leak, or look like one.
+  { file: 'storage/database/journal.ts', from: 'if(keepsViews)this.frames=new ByteWriter(', to: '$&17*2**20+' },
   { file: 'proto/entry/recent-keys.ts', from: 'var RECENT_KEYS_MAX=1e5;', to: 'var RECENT_KEYS_MAX=300;' },
 ];
 
