@@ -99,6 +99,7 @@ function evicted(stage, count) {
       const model = await connectAmqp(`amqp://tenant:secret@127.0.0.1:${stage.portOf('amqp', 'leader')}/tenant`);
       const closed = new Promise((resolve) => model.on('error', () => {}).once('close', resolve));
       const channel = await model.createChannel();
+      channel.on('error', () => {}); // expected: the periodic check of the right to read can come first
       await channel.assertQueue('jobs');
       await channel.consume('jobs', () => {});
       return { closed };
