@@ -48,7 +48,7 @@ function memory(): string {
 async function write(path: string): Promise<void> {
   const { log, listener, close } = await open(path);
   const startMs = performance.now();
-  for (let position = 0; position < count; ) {
+  for (let position = 0; position < count;) {
     for (const end = Math.min(count, position + Math.ceil(COMMIT_BYTES / chunkBytes)); position < end; position++) {
       const entry = Buffer.alloc(chunkBytes, 'm');
       const kind = position % Math.ceil(SEGMENT_BYTES / chunkBytes) === 0 ? EntryKind.snapshot : EntryKind.chunk;
@@ -80,7 +80,7 @@ async function read(path: string): Promise<void> {
   times.sort((a, b) => a - b);
   console.log(`find    median ${times[SEARCHES / 2]!.toFixed(2)} ms, maximum ${times.at(-1)!.toFixed(2)} ms`);
   startMs = performance.now();
-  for (let next = 0; next < count; ) {
+  for (let next = 0; next < count;) {
     const entries = await new Promise<readonly StoredEntry[] | null>((done) =>
       log.readEntries(next, count - 1, COMMIT_BYTES, done),
     );

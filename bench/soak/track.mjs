@@ -89,7 +89,7 @@ export class Track {
 
   /** Waits until all messages are settled, and ends the track. */
   async finish() {
-    for (const endMs = performance.now() + patienceMs; this.openCount > 0 && performance.now() < endMs; )
+    for (const endMs = performance.now() + patienceMs; this.openCount > 0 && performance.now() < endMs;)
       await delay(20);
     this.close();
   }

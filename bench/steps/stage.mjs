@@ -86,7 +86,7 @@ export class Stage {
     client.onMethod = (id, payload) => {
       if (id === frames.id.ack) confirmed = Math.max(confirmed, Number(payload.readBigUInt64BE(4)));
     };
-    for (let sent = 0; sent < count; ) {
+    for (let sent = 0; sent < count;) {
       const length = Math.min(framesPerWrite, count - sent);
       client.write(Buffer.concat(Array.from({ length }, () => frames.publish(1, contentOf(sent++)))));
       await Promise.race([

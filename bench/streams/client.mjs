@@ -87,7 +87,7 @@ export class StreamClient {
   #read(bytes, count) {
     const head = this.#head;
     let chunks = 0;
-    for (let at = 0; at < count; ) {
+    for (let at = 0; at < count;) {
       const frameBytes = this.#frameAt < 4 ? 4 : head.readUInt32BE(0) + 4;
       const taken = Math.min(frameBytes - this.#frameAt, count - at);
       for (let i = 0; i < taken && this.#frameAt + i < headBytes; i++) head[this.#frameAt + i] = bytes[at + i];

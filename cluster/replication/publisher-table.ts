@@ -230,7 +230,7 @@ export class PublisherTable implements KeyRemoval {
    */
   commit(watermark: number): readonly PublisherRow[] {
     let rows: PublisherRow[] | null = null;
-    for (let change = this.firstUpTo(watermark); change !== null; ) {
+    for (let change = this.firstUpTo(watermark); change !== null;) {
       this.changes.shift();
       const next = this.firstUpTo(watermark);
       if (next?.publisherId !== change.publisherId) rows = pushed(rows, change.row);

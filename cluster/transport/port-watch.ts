@@ -98,7 +98,7 @@ export class PortWatch implements PeerListener {
   private async staysClosed(ask: () => Promise<Answer>, isWatched: () => boolean): Promise<boolean> {
     const untilMs = performance.now() + this.timings.closedMs;
     // The last check begins after that time, also if this process was paused.
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       await sleep(this.timings.againMs, undefined, { ref: false });
       isLast = performance.now() >= untilMs;
       if (!isWatched() || (await ask()) === 'accepted') return false;

@@ -34,7 +34,7 @@ export class CloseSearch {
 
   push(chunk: Buffer): void {
     this.bytes += chunk.length;
-    for (let at = 0; at < chunk.length && !this.isFound; ) {
+    for (let at = 0; at < chunk.length && !this.isFound;) {
       if (this.leftBytes > 0) {
         const skipped = Math.min(this.leftBytes, chunk.length - at);
         this.leftBytes -= skipped;

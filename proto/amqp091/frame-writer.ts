@@ -223,7 +223,7 @@ function writeBodyFrames(into: Buffer, at: number, channel: number, message: Mes
   for (let left = message.bodyBytes; left > 0; left -= payloadBytesMax) {
     const payloadBytes = Math.min(left, payloadBytesMax);
     at = writeFrameHeader(into, at, FrameType.body, channel, payloadBytes);
-    for (const end = at + payloadBytes; at < end; ) {
+    for (const end = at + payloadBytes; at < end;) {
       if (partAt === partEnd) {
         part = message.bodyTail[tailIndex++]!;
         partAt = 0;

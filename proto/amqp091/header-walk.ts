@@ -81,7 +81,7 @@ export class HeaderWalk {
 /** Returns the offset of the tag of the last header with this name, or -1. The table at `start` must be valid. */
 export function findHeader(bytes: Buffer, start: number, name: Buffer): number {
   let found = -1;
-  for (let at = start + 4, end = at + readU32BE(bytes, start); at < end; ) {
+  for (let at = start + 4, end = at + readU32BE(bytes, start); at < end;) {
     const tagAt = at + 1 + bytes[at]!;
     if (equalsRange(name, bytes, at + 1, tagAt)) found = tagAt;
     const fixedBytes = FIXED_BYTES[bytes[tagAt]!]!;

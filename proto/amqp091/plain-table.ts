@@ -5,12 +5,7 @@
 import type { FieldTable, FieldValue } from './field-table.ts';
 
 export type PlainValue =
-  | string
-  | number
-  | boolean
-  | null
-  | readonly PlainValue[]
-  | { readonly [name: string]: PlainValue };
+  string | number | boolean | null | readonly PlainValue[] | { readonly [name: string]: PlainValue };
 
 /** One shared empty table. It saves memory, because each consumer keeps its arguments and most have none. */
 const NO_FIELDS: Readonly<Record<string, PlainValue>> = Object.freeze(Object.create(null));

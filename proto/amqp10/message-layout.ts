@@ -89,7 +89,7 @@ export class MessageLayout {
     const { reader } = this;
     this.headerAt = this.annotationsAt = this.propertiesAt = this.applicationAt = -1;
     this.keptStart = start;
-    for (let previous = 0; ; ) {
+    for (let previous = 0; ;) {
       this.bodyStart = reader.at;
       const kind = reader.at < reader.end ? this.descriptor() : Descriptor.footer;
       if (kind === Descriptor.footer) throw decodeError('message has no body');
@@ -116,7 +116,7 @@ export class MessageLayout {
   /** Reads from behind the first descriptor of the body to the end of the message. */
   private readBody(first: number): void {
     const { reader } = this;
-    for (let kind = first; ; ) {
+    for (let kind = first; ;) {
       this.checkType(kind);
       reader.at--;
       this.check.value();

@@ -111,7 +111,7 @@ export class OutgoingMessage {
       outbox.wroteContent(headBytes);
     }
     this.headAt += headBytes;
-    for (let left = count - headBytes; left > 0; ) {
+    for (let left = count - headBytes; left > 0;) {
       if (this.at === this.end) {
         this.bytes = this.parts[this.partIndex++]!;
         this.at = 0;

@@ -81,7 +81,7 @@ function joinedData(message: Message): Buffer[] {
   let headLeft = 0;
   let contentLeft = 0;
   for (const [index, part] of parts.entries()) {
-    for (let at = 0; at < part.length; ) {
+    for (let at = 0; at < part.length;) {
       if (headLeft + contentLeft === 0) {
         if (at + HEAD_BYTES <= part.length) reader.reset(part, at, Infinity);
         else reader.reset(Buffer.concat([part.subarray(at), ...parts.slice(index + 1)], HEAD_BYTES), 0, Infinity);

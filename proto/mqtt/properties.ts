@@ -11,14 +11,7 @@ import { topicProblem } from './topics.ts';
 
 export type UserProperty = readonly [name: string, value: string];
 export type PropertyPlace =
-  | 'connect'
-  | 'will'
-  | 'publish'
-  | 'ack'
-  | 'subscribe'
-  | 'unsubscribe'
-  | 'disconnect'
-  | 'auth';
+  'connect' | 'will' | 'publish' | 'ack' | 'subscribe' | 'unsubscribe' | 'disconnect' | 'auth';
 
 interface ValueTypes {
   /** 0 or 1. */

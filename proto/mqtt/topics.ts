@@ -52,7 +52,7 @@ export function splitSharedFilter(text: string): { readonly shareName: string | 
  */
 export function matchesFilter(filter: string, topic: string): boolean {
   let topicAt = 0;
-  for (let at = 0; at <= filter.length; ) {
+  for (let at = 0; at <= filter.length;) {
     const end = levelEnd(filter, at);
     const isWildcard = end === at + 1 && (filter[at] === '#' || filter[at] === '+');
     if (isWildcard && at === 0 && topic.startsWith('$')) return false;

@@ -34,7 +34,7 @@ export function derValues(bytes: Buffer): readonly DerValue[] {
 
 /** The same for a long list, which is read only as far as the caller asks. */
 export function* eachDerValue(bytes: Buffer): Generator<DerValue> {
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const tag = bytes[at]!;
     let length = bytes[at + 1] ?? 0x80;
     at += 2;

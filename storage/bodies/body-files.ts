@@ -106,7 +106,7 @@ export class BodyFiles {
 /** After a damaged length, the remaining entries are missing or have wrong keys. */
 export function entriesIn(bytes: Buffer): Entry[] {
   const entries: Entry[] = [];
-  for (let at = 0; at + ENTRY_HEAD_BYTES <= bytes.length; ) {
+  for (let at = 0; at + ENTRY_HEAD_BYTES <= bytes.length;) {
     const offset = at + ENTRY_HEAD_BYTES + bytes.readUInt16BE(at);
     const end = offset + bytes.readUInt32BE(at + 2);
     if (end === offset || end > bytes.length) break;

@@ -102,7 +102,7 @@ async function loadSpool(kv: KeyValueDatabase, path: string): Promise<SpoolSpace
 /** Yields the copy of the last reference in each lane. */
 async function* lastCopies(kv: KeyValueDatabase): AsyncGenerator<KeyValue> {
   const range = { from: COPIES_START, isReverse: true, isKeysOnly: false, countMax: 1, bytesMax: 1 };
-  for (let until = keysEnd(COPIES_START); ; ) {
+  for (let until = keysEnd(COPIES_START); ;) {
     const [pair] = (await readRange(kv, { ...range, until })).pairs;
     if (pair === undefined) return;
     yield pair;

@@ -89,7 +89,7 @@ export class Journal {
 
   /** Takes over the intact frames with this stamp. The traces of the commits reveal a missing one (commit-record.ts). */
   recover(file: Buffer, stamp: Buffer): void {
-    for (let at = file.indexOf(stamp); at >= 0; ) {
+    for (let at = file.indexOf(stamp); at >= 0;) {
       const end = frameEnd(file, at);
       if (end >= 0) {
         const start = this.frames.at;

@@ -296,7 +296,7 @@ function merge(range: KeyRange, stored: readonly KeyValue[], isStoredEnd: boolea
   const pairs: KeyValue[] = [];
   const sign = range.isReverse ? -1 : 1;
   let bytes = 0;
-  for (let s = 0, c = 0; s < stored.length || (isStoredEnd && c < changes.length); ) {
+  for (let s = 0, c = 0; s < stored.length || (isStoredEnd && c < changes.length);) {
     if (pairs.length >= range.countMax || bytes > range.bytesMax) return { pairs, isEnd: false };
     const [old, change] = [stored[s], changes[c]];
     const order = old === undefined ? 1 : change === undefined ? -1 : sign * old.key.compare(change.key);

@@ -130,7 +130,7 @@ export class LevelDatabase implements KeyValueDatabase {
   private async watchCongestion(): Promise<void> {
     const { level } = this;
     this.uncountedBytes = 0;
-    for (let logBytes = 0, advancedAtMs = 0; ; ) {
+    for (let logBytes = 0, advancedAtMs = 0; ;) {
       this.youngTables = level.status === 'open' ? Number(level.getProperty('leveldb.num-files-at-level0')) : 0;
       if (!this.isCongested) return;
       // LevelDB adds a line to this file for each table that it has synced.

@@ -42,7 +42,7 @@ export class SnappyPacker {
     for (let left = end; out === 0 || left > 0; left >>>= 7) target[out++] = left > 127 ? left | 128 : left;
     let done = 0;
     // The steps grow while nothing matches, so that data which cannot be compressed costs little.
-    for (let at = 0, misses = 32; at + 4 <= end; ) {
+    for (let at = 0, misses = 32; at + 4 <= end;) {
       const word = from.getInt32(at, true);
       const hash = Math.imul(word, 0x9e3779b1) >>> (32 - HASH_BITS);
       const distance = at - offsets[hash]!;
@@ -107,7 +107,7 @@ export function unpackSnappy(packed: Buffer): Buffer {
   const from = viewOf(packed); // its reads beyond the end throw RangeError
   const to = viewOf(unpacked);
   let out = 0;
-  for (let at = reader.offset; at < end; ) {
+  for (let at = reader.offset; at < end;) {
     const tag = packed[at++]!;
     const type = tag & 3;
     let bytes = (tag >> 2) + 1;

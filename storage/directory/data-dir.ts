@@ -315,7 +315,7 @@ async function rewriteTable(database: LevelDatabase, smallest: Buffer, largest: 
  */
 async function readThrough(database: LevelDatabase): Promise<void> {
   let from: Buffer = Buffer.alloc(0);
-  for (let isEnd = false; !isEnd; ) {
+  for (let isEnd = false; !isEnd;) {
     const slice = await readSlice(database, from, AFTER_ALL);
     isEnd = slice.isEnd;
     if (slice.pairs.length > 0) from = keyAfter(slice.pairs.at(-1)!.key);

@@ -142,7 +142,7 @@ export class Reserve {
     // Windows cannot truncate a file that is open for appending.
     const handle = await open(this.file, constants.O_WRONLY | constants.O_CREAT, 0o600);
     try {
-      for (let size = from; size < to && releases === this.releases; ) {
+      for (let size = from; size < to && releases === this.releases;) {
         size += (await handle.write(ZEROS, 0, Math.min(ZEROS.length, to - size), size)).bytesWritten;
         await handle.datasync();
       }

@@ -96,7 +96,7 @@ async function checkTables(
     };
   };
   const damage: string[] = [];
-  for (const tables = [...live]; tables.length > 0; ) {
+  for (const tables = [...live]; tables.length > 0;) {
     for (const { wrong, table } of await Promise.all(tables.splice(0, TABLES_AT_ONCE).map(check))) {
       if (wrong === null) continue;
       damage.push(wrong);

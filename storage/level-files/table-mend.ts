@@ -98,7 +98,7 @@ function indexOf(file: Buffer, bytes: number): readonly IndexEntry[] | null {
 function blocksOf(file: Buffer): readonly IndexEntry[] {
   const blocks: IndexEntry[] = [];
   const sums = new StretchChecksums(file, 0, file.length);
-  for (let start = 0; start < file.length; ) {
+  for (let start = 0; start < file.length;) {
     const handle = blockAt(file, sums, start);
     const last = handle === null ? null : lastKey(blockBytes(file, handle));
     if (handle === null || last === null) return blocks; // the filter, the metaindex, or damage

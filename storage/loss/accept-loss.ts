@@ -72,7 +72,7 @@ export async function acceptLoss(kv: KeyValueDatabase, policy: DamagePolicy): Pr
   }
   const until = Buffer.from([Prefix.records + 1]);
   let from: Buffer = Buffer.from([Prefix.records]);
-  for (let isEnd = false; !isEnd; ) {
+  for (let isEnd = false; !isEnd;) {
     const slice = await readSlice(kv, from, until);
     isEnd = slice.isEnd;
     for (const pair of slice.pairs) {

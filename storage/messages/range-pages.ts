@@ -41,7 +41,7 @@ export class RangePages extends PositionSet {
   }
 
   protected override changedBetween(from: number, until: number): void {
-    for (let index = from; index < until; ) {
+    for (let index = from; index < until;) {
       const page = Math.floor(this.first(index) / PAGE_POSITIONS);
       this.changedPages.add(page);
       index = index + 1 === until ? until : this.indexOfPage(page + 1);

@@ -48,7 +48,7 @@ export class StoredReturns extends ReturnTable {
   /** Adds a stored page. @param value a value whose checksum was verified */
   readPage(page: number, value: Buffer): void {
     const start = page * RETURN_PAGE_POSITIONS;
-    for (const reader = new VarintReader(value, VALUE_HEADER_BYTES); !reader.isEnd; ) {
+    for (const reader = new VarintReader(value, VALUE_HEADER_BYTES); !reader.isEnd;) {
       this.put([start + reader.number(), reader.number(), reader.number(), reader.number()]);
     }
     this.changedPages.delete(page);

@@ -62,7 +62,7 @@ export class Carried implements CommitSource {
   }
 
   writeInto(batch: WriteBatch): void {
-    for (let bytes = 0; this.entries !== null && bytes < COMMIT_PARTS_BYTES_MAX; ) {
+    for (let bytes = 0; this.entries !== null && bytes < COMMIT_PARTS_BYTES_MAX;) {
       const entry = this.entries.next().value;
       if (entry === null) this.entries = null;
       else {

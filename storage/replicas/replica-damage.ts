@@ -41,14 +41,14 @@ async function scanChain(db: Reads, chain: ReplicaChain): Promise<ChainScan> {
   const damagedKeys: Buffer[] = [];
   const found = new PositionSet();
   let bodyBytes = 0;
-  for (let from = chain.records.key(0); ; ) {
+  for (let from = chain.records.key(0); ;) {
     const { pairs, isEnd } = await readSlice(db, from, chain.records.end(), SLICE_BYTES);
     for (const { key, value } of pairs) {
       if (!isSealed(key, value)) {
         damagedKeys.push(key);
         continue;
       }
-      for (const reader = new RecordReader(value); reader.next(); ) {
+      for (const reader = new RecordReader(value); reader.next();) {
         if (reader.position <= chain.cutAt) found.add(reader.position, reader.position);
         if (chain.countsStored(reader.position)) bodyBytes += reader.bodyBytes;
       }

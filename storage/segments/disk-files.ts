@@ -132,7 +132,7 @@ export class DiskFiles implements Files {
 }
 
 async function writeAll(handle: FileHandle, at: number, buffers: readonly Buffer[], total: number): Promise<void> {
-  for (let written = 0; written < total; ) {
+  for (let written = 0; written < total;) {
     // After a short write, the next one reports the reason.
     const rest = written === 0 ? buffers : [Buffer.concat(buffers).subarray(written)];
     written += (await handle.writev(rest, at + written)).bytesWritten;

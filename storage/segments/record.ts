@@ -85,7 +85,7 @@ export function* walk(
   mayRead = (): boolean => true,
 ): Reading<void> {
   let size = Math.max(WINDOW_BYTES_MIN, Math.ceil(expectedBytes));
-  for (let at = from; at + SIZED_BYTES <= until && mayRead(); ) {
+  for (let at = from; at + SIZED_BYTES <= until && mayRead();) {
     const wanted = Math.min(size, until - at);
     const bytes = yield { name: file.name, at, bytes: wanted };
     const isLast = bytes.length < wanted || at + wanted === until;

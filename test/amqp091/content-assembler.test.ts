@@ -1,7 +1,7 @@
 /** Assembling a body from frames: it stays intact, its parts have a bounded size, and needless copies are avoided. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { BODY_PART_BYTES_MAX, ContentAssembler } from '../../node/amqp091/publishing/content-assembler.ts';
 import { BufferPool } from '../../node/network/output/buffer-pool.ts';
 import { FakeTimers } from './support/fakes.ts';
@@ -30,12 +30,12 @@ function patterned(bytes: number): Buffer {
   return body;
 }
 
-test('a body cut into any pieces comes out whole, in parts of at most 256 KiB', () => {
+test('a body cut into any pieces comes out whole, in parts of at most 256 KiB', async () => {
   const body = patterned(900 * KIB);
   const sizes = fc.array(fc.oneof(fc.integer({ min: 1, max: 40 * KIB }), fc.integer({ min: 1, max: 300 * KIB })), {
     minLength: 1,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(sizes, (pieces) => {
       const content = assembling(body.length);
       let isWhole = false;

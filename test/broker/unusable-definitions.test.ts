@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
 import {
   leaderLocatorOf,
@@ -244,7 +244,7 @@ const rows = fc.record({
 
 test('whatever the metadata holds, a broker starts, serves clients or refuses them, and everything can be deleted', async () => {
   await fc.assert(
-    fc.asyncProperty(rows, async (content) => {
+    fc.property(rows, async (content) => {
       let id = 0;
       const world = new World({
         hasRealQueues: true,
@@ -300,7 +300,7 @@ async function useAll(world: World): Promise<void> {
   world.endTurns();
 }
 
-test('replicas are placed on existing nodes for any policies and arguments', () => {
+test('replicas are placed on existing nodes for any policies and arguments', async () => {
   const nodes: readonly PlacementNode[] = ['a', 'b', 'c'].map((nodeId) => ({
     ...node({ nodeId, name: `rabbit@${nodeId}` }),
     replicas: 0,
@@ -308,7 +308,7 @@ test('replicas are placed on existing nodes for any policies and arguments', () 
     isLost: false,
   }));
   const types = fc.constantFrom('classic', 'quorum') as fc.Arbitrary<QueueDefinition['type']>;
-  fc.assert(
+  await fc.assert(
     fc.property(types, tables, settings, (type, table, asked) => {
       const definition = queue({ type, arguments: table, leader: 'a' });
       const wish = replicationWish(definition, asked);

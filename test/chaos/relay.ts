@@ -64,7 +64,7 @@ class Lane {
     this.to = to;
     this.direction = direction;
     direction.add(this);
-    from.on('data', (bytes) => this.take(bytes));
+    from.on('data', (bytes: Buffer) => this.take(bytes));
     for (const event of ['end', 'close']) {
       from.on(event, () => {
         this.isEnded = true;

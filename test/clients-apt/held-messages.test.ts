@@ -42,7 +42,7 @@ test('a task that kills its worker is the only one that reaches the limit', asyn
   for (let crashes = 0; done.size < healthy.length; crashes++) {
     assert.ok(crashes <= LIMIT + 5, `${crashes} crashes`);
     const worker = start();
-    for (let line = ''; line !== 'poison' && done.size < healthy.length; ) {
+    for (let line = ''; line !== 'poison' && done.size < healthy.length;) {
       [line = ''] = await worker.nextLines(1);
       if (healthy.includes(line)) done.add(line);
     }

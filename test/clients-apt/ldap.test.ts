@@ -168,7 +168,7 @@ test('the refusal of a locked account is final', async (t) => {
   const locking = createServer((socket) =>
     socket
       .on('error', () => {})
-      .once('data', (bind) => socket.end(Buffer.of(48, 12, 2, 1, bind[4]!, 97, 7, 10, 1, 19, 4, 0, 4, 0))),
+      .once('data', (bind: Buffer) => socket.end(Buffer.of(48, 12, 2, 1, bind[4]!, 97, 7, 10, 1, 19, 4, 0, 4, 0))),
   );
   await once(locking.listen(slapd.port, '127.0.0.2'), 'listening');
   t.after(() => locking.close());

@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ErlangSyntaxError, type ErlangTerm, parseErlangTerm } from '../../node/config/classic/erlang-terms.ts';
 import { parseClassicConfig, resolveConfig } from '../support/config.ts';
 
@@ -57,9 +57,9 @@ test('a malformed file is refused with line, column and what was expected', () =
   }
 });
 
-test('any text is either parsed or refused', () => {
+test('any text is either parsed or refused', async () => {
   const alphabet = fc.constantFrom(...'[]{}<>".,\'%\\ \n1a#x-_'.split(''), '<<', '>>', '{rabbit,[');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(alphabet, { maxLength: 60 }), (pieces) => {
       try {
         parseErlangTerm(pieces.join(''));

@@ -228,7 +228,7 @@ async function workUntilKilled(node: PluggedNode, step: Step, sync: number): Pro
 /** Keeps two jobs unconfirmed, so that one of them can reach the worker during a commit, before it is written. */
 async function publishOn(channel: RawChannel, first: number, confirmed: number[]): Promise<never> {
   const unconfirmed = new Set<number>();
-  for (let next = first; ; ) {
+  for (let next = first; ;) {
     for (; unconfirmed.size < 2; next++) {
       publishNumbered(channel, JOBS, next, SMALL_BYTES);
       unconfirmed.add(next);

@@ -37,7 +37,7 @@ async function readAll(address: BrokerAddress): Promise<(readonly [offset: numbe
   await channel.qos(60_000);
   await channel.consume('log', { arguments: { 'x-stream-offset': 'first' } });
   const found: (readonly [number, number])[] = [];
-  for (let number = 0; number !== -last; ) {
+  for (let number = 0; number !== -last;) {
     const { body, properties } = (await channel.nextDelivery()).content;
     number = Number(body.toString('latin1', 0, 30).split(' ')[1]);
     found.push([Number(properties.headers?.['x-stream-offset']), Math.max(-1, number)]);

@@ -1,7 +1,8 @@
 /**
  * Arguments of queues and exchanges: all that RabbitMQ knows, with valid and invalid values.
  */
-import fc, { type Arbitrary } from 'fast-check';
+import type { Arbitrary } from 'fast-check';
+import * as fc from 'fast-check';
 import { type TableInput, type TableObject, typed } from '../support/raw-client/table.ts';
 import { withoutClassicLocator, withoutEndlessTimes } from './exemptions.ts';
 import { SHORT_TTL_MS } from './script.ts';

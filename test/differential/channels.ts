@@ -2,7 +2,8 @@
  * Scripts that concentrate on one channel: several consumers, a worker with a backlog, and every method inside a
  * transaction. Their queues have no limits and no time to live, so that their outcomes do not depend on a clock.
  */
-import fc, { type Arbitrary } from 'fast-check';
+import type { Arbitrary } from 'fast-check';
+import * as fc from 'fast-check';
 import { FIRST, method, PUBLISHER, withOwnTags } from './flows.ts';
 import { type Place, type Script, STARVED_AFTER, type Step } from './script.ts';
 import { type Fields, messageStep, topologyStep } from './steps.ts';

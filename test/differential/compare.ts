@@ -18,12 +18,7 @@ const PAUSES_MS = [0, 10, 40, 150, 400];
 
 /** `undecided`: no later than Warren differs, RabbitMQ crashes, or differs from itself because of a race. */
 export type Verdict =
-  | 'equal'
-  | 'equal when repeated'
-  | "equal in Warren's order"
-  | 'equal with fixed turns'
-  | 'undecided'
-  | 'different';
+  'equal' | 'equal when repeated' | "equal in Warren's order" | 'equal with fixed turns' | 'undecided' | 'different';
 
 export class Comparison {
   private runCount = 0;

@@ -2,7 +2,8 @@
  * Scripts with a real flow of messages: existing queues with time to live, length limits, priorities and dead
  * letters, publishers on one connection, consumers on the other, and all ways to settle.
  */
-import fc, { type Arbitrary } from 'fast-check';
+import type { Arbitrary } from 'fast-check';
+import * as fc from 'fast-check';
 import type { PropertyInputs } from '../support/raw-client/method-codec.ts';
 import type { TableInput, TableObject } from '../support/raw-client/table.ts';
 import { goodClassicArguments } from './arguments.ts';

@@ -3,7 +3,8 @@
  * them valid. The steps depend on the flavour: messages on valid queues, all kinds of methods, declarations
  * with unusual arguments, quorum queues, or malformed frames.
  */
-import fc, { type Arbitrary } from 'fast-check';
+import type { Arbitrary } from 'fast-check';
+import * as fc from 'fast-check';
 import { consumers, transaction, worker } from './channels.ts';
 import {
   forQuorum,
@@ -83,7 +84,7 @@ export const SAMPLE = (
   ] as const
 ).flatMap(([flavour, seeds]) => seeds.map((seed) => [flavour, seed] as const));
 
-export function scriptOf(flavour: Flavour, seed: number): Script {
-  const script = fc.sample(FLAVOURS[flavour], { seed, numRuns: 1 })[0]!;
+export async function scriptOf(flavour: Flavour, seed: number): Promise<Script> {
+  const script = (await fc.sample(FLAVOURS[flavour], { seed, numRuns: 1 }))[0]!;
   return withoutReturnOrder(withSettledRoutes(withoutRefusedCommits(script)));
 }

@@ -75,7 +75,7 @@ async function compare(): Promise<void> {
     comparisons.set('other', new Comparison(address, rabbit.address));
   }
   for (const [flavour, seed] of options.sample ? SAMPLE : randomCases()) {
-    const script = scriptOf(flavour, seed);
+    const script = await scriptOf(flavour, seed);
     for (const [node, comparison] of comparisons) {
       const verdict = await comparison.run(script);
       totals[verdict === 'different' ? 'failed' : verdict === 'undecided' ? 'skipped' : 'passed'] += 1;

@@ -149,7 +149,7 @@ export class Player {
     const tags = () =>
       [...held, ...deliveries().flatMap(([, methods]) => methods.map((it) => it.deliveryTag))].sort(byNumber);
     let unsettledMax = 0;
-    for (let done = 0; done < tags().length; ) {
+    for (let done = 0; done < tags().length;) {
       unsettledMax = Math.max(unsettledMax, tags().length - done);
       socket.sendMethod(channel, 'basic.ack', { deliveryTag: tags()[done++]! });
       await session.settleDown();

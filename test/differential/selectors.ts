@@ -3,7 +3,8 @@
  * headers. Operands have the types that their operators expect, and no divisor is 0, because RabbitMQ departs from JMS
  * in the other cases.
  */
-import fc, { type Arbitrary } from 'fast-check';
+import type { Arbitrary } from 'fast-check';
+import * as fc from 'fast-check';
 import { type TableInput, typed } from '../support/raw-client/table.ts';
 import { FIRST, method } from './flows.ts';
 import type { Script, Step } from './script.ts';

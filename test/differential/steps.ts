@@ -2,7 +2,8 @@
  * Random steps: every method, with valid and invalid arguments. generate.ts and flows.ts build scripts from
  * them.
  */
-import fc, { type Arbitrary } from 'fast-check';
+import type { Arbitrary } from 'fast-check';
+import * as fc from 'fast-check';
 import { exchangeArguments, goodClassicArguments, goodQuorumArguments, oddArguments } from './arguments.ts';
 import { MALFORMED_NAMES } from './malformed.ts';
 import type { Place, Step } from './script.ts';

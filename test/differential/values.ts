@@ -1,7 +1,8 @@
 /**
  * Names, field values, tables and properties for scripts: mostly valid ones, sometimes invalid ones.
  */
-import fc, { type Arbitrary } from 'fast-check';
+import type { Arbitrary } from 'fast-check';
+import * as fc from 'fast-check';
 import type { PropertyInputs } from '../support/raw-client/method-codec.ts';
 import { type TableInput, type TableObject, typed } from '../support/raw-client/table.ts';
 import { SHORT_TTL_MS } from './script.ts';

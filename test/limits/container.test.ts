@@ -32,7 +32,7 @@ test(`in a control group of ${mib(LIMIT_BYTES)}, publishers are blocked at 0.4 o
   assert.equal(said.count('connection.blocked'), 1);
   assert.ok(warren.memory.peakBytes < 0.8 * LIMIT_BYTES, `${mib(warren.memory.peakBytes)} were in use`);
   // The consumer may be far behind the publisher.
-  for (let acked = 0; said.count('connection.unblocked') === 0; ) {
+  for (let acked = 0; said.count('connection.unblocked') === 0;) {
     await held.until(
       'a delivery or the unblocking',
       () => held.lastDeliveryTag > acked || said.count('connection.unblocked') > 0,

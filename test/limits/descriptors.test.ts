@@ -63,7 +63,7 @@ test('connection_max closes further connections at once', { skip }, async (t) =>
 /** Retries until a connection is accepted. The node needs a moment to notice that earlier connections were closed. */
 async function untilConnected(warren: LimitedWarren): Promise<void> {
   let connection = await connectOrNull(warren);
-  for (const giveUpAt = performance.now() + DEFAULT_WAIT_MS; connection === null; ) {
+  for (const giveUpAt = performance.now() + DEFAULT_WAIT_MS; connection === null;) {
     assert.ok(performance.now() < giveUpAt, 'there is room again');
     connection = await connectOrNull(warren);
   }

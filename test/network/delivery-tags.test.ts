@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Holding } from '../../node/amqp091/delivery/holding.ts';
 import { DeliveryTags, PAGE_SLOTS, UnsettledEntry } from '../../node/network/consuming/delivery-tags.ts';
 import { FakeQueue } from '../broker/support/fake-queue.ts';
@@ -41,8 +41,8 @@ for (const { scale, numRuns } of [
   { scale: 1, numRuns: 200 },
   { scale: 20, numRuns: 30 },
 ]) {
-  test(`tags behave as in a map of tag to delivery, up to ${400 * scale} at once`, () => {
-    fc.assert(fc.property(operations(scale), behavesAsMap), { numRuns });
+  test(`tags behave as in a map of tag to delivery, up to ${400 * scale} at once`, async () => {
+    await fc.assert(fc.property(operations(scale), behavesAsMap), { numRuns });
   });
 }
 

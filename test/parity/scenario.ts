@@ -78,7 +78,7 @@ export async function runScenario(
 /** Returns whether each of them has met the condition at some moment. */
 async function untilAll<T>(all: readonly T[], ms: number, holds: (one: T) => boolean): Promise<boolean> {
   let waiting = all;
-  for (const giveUpAt = performance.now() + ms; waiting.length > 0 && performance.now() < giveUpAt; ) {
+  for (const giveUpAt = performance.now() + ms; waiting.length > 0 && performance.now() < giveUpAt;) {
     await delay(100);
     waiting = waiting.filter((one) => !holds(one));
   }

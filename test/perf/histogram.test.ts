@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Histogram } from '../../node/perf/histogram.ts';
 
 /** Values in which every power of two is equally likely. */
@@ -26,8 +26,8 @@ function exactPercentile(values: readonly number[], share: number): number {
   return sorted[Math.max(1, Math.ceil(share * sorted.length)) - 1]!;
 }
 
-test('a percentile differs by at most 1/128; the maximum and the count are exact', () => {
-  fc.assert(
+test('a percentile differs by at most 1/128; the maximum and the count are exact', async () => {
+  await fc.assert(
     fc.property(
       fc.array(durations(52), { minLength: 1, maxLength: 200 }),
       fc.double({ min: 0, max: 1, noNaN: true }),
@@ -58,9 +58,9 @@ test('small values are exact, and so is every percentile of equal values', () =>
   assert.equal(histogramOf([5_000_001, 5_000_001]).percentile(1) <= 5_000_001, true);
 });
 
-test('the sum of two histograms contains all their values; a cleared one is empty', () => {
+test('the sum of two histograms contains all their values; a cleared one is empty', async () => {
   const few = fc.array(durations(40), { maxLength: 100 }); // few enough that their sum is exact
-  fc.assert(
+  await fc.assert(
     fc.property(few, few, (first, second) => {
       const sum = histogramOf(first);
       sum.addAll(histogramOf(second));

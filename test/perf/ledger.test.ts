@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ConfirmWindow } from '../../node/perf/confirm-window.ts';
 import { Ledger, OrderWatch, type Stream, type Verdict } from '../../node/perf/ledger.ts';
 import { Meter } from '../../node/perf/meter.ts';
@@ -97,9 +97,9 @@ test('32 bits of a sequence number are sufficient, also beyond 2^32', () => {
   assert.deepEqual(ledger.verdict(), { ...fine, duplicated: 1 });
 });
 
-test('a sequence set works in any order, and frees complete segments', () => {
+test('a sequence set works in any order, and frees complete segments', async () => {
   const numbers = fc.array(fc.integer({ min: 0, max: 3 * SEGMENT_NUMBERS }), { maxLength: 300 });
-  fc.assert(
+  await fc.assert(
     fc.property(numbers, fc.boolean(), (list, isFullFirst) => {
       const model = new Set<number>();
       const set = new SequenceSet();
@@ -123,9 +123,9 @@ function windowOf(limit: number): { window: ConfirmWindow; stream: Stream; meter
   return { window: new ConfirmWindow(limit, meter), stream: new Ledger(1, 1).addStream(0, [0]), meter };
 }
 
-test('the window never exceeds its limit, and every tag is settled once, in any order of confirms', () => {
+test('the window never exceeds its limit, and every tag is settled once, in any order of confirms', async () => {
   const step = fc.tuple(fc.boolean(), fc.nat(40), fc.boolean(), fc.boolean());
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 20 }), fc.array(step, { maxLength: 200 }), (limit, steps) => {
       const { window, stream, meter } = windowOf(limit);
       const open = new Set<number>();

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type FieldTable, type FieldValue, fieldTypeName, findField } from '../../proto/amqp091/field-table.ts';
 import { decodeTable, encodeTable, TABLE_DEPTH_MAX, TABLE_VALUES_MAX } from '../../proto/amqp091/field-table-codec.ts';
 import { HeaderWalk } from '../../proto/amqp091/header-walk.ts';
@@ -132,8 +132,8 @@ const { value } = fc.letrec<{ value: FieldValue; table: FieldTable }>((tie) => (
 }));
 const table: fc.Arbitrary<FieldTable> = fc.array(fc.tuple(text, value), { maxLength: 6 });
 
-test('every table can be read back from its bytes, and amqplib reads the same names', () => {
-  fc.assert(
+test('every table can be read back from its bytes, and amqplib reads the same names', async () => {
+  await fc.assert(
     fc.property(table, (fields) => {
       const bytes = encodeTable(fields);
       assert.deepEqual(decode(bytes), fields);
@@ -148,14 +148,14 @@ test('every table can be read back from its bytes, and amqplib reads the same na
   );
 });
 
-test('HeaderWalk accepts the same tables as the decoder, and finds CC and BCC on the top level only', () => {
+test('HeaderWalk accepts the same tables as the decoder, and finds CC and BCC on the top level only', async () => {
   const noise = fc.uint8Array({ maxLength: 60 }).map((bytes) => tableOf(Buffer.from(bytes).toString('hex')));
   const damaged = fc.tuple(table, fc.nat(), fc.nat({ max: 255 })).map(([fields, place, byte]) => {
     const bytes = Buffer.from(encodeTable(fields));
     if (bytes.length > 4) bytes[4 + (place % (bytes.length - 4))] = byte;
     return bytes;
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(noise, damaged), (bytes) => {
       let isTaken = true;
       try {

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { AmqpError } from '../../proto/amqp091/errors.ts';
 import { FrameParser, type FrameSink } from '../../proto/amqp091/frame-parser.ts';
 import { methodFrame } from '../../proto/amqp091/frame-writer.ts';
@@ -242,13 +242,13 @@ function lendAll(parser: FrameParser, stream: Buffer, sizes: readonly number[]):
   return lent;
 }
 
-test('large body frames can use a shared buffer with any pieces, and the parser keeps no part of it', () => {
+test('large body frames can use a shared buffer with any pieces, and the parser keeps no part of it', async () => {
   const bodies = Buffer.concat([1, 2, 3, 4, 5].map(() => frame(3, 258, LARGE)));
   const stream = Buffer.concat([bodies, publish(7, Buffer.from('other')), frame(3, 258, LARGE), mixedStream()]);
   const one = new JoiningRecorder();
   new FrameParser(one, 131_072).push(stream);
   const size = fc.oneof(fc.integer({ min: 1, max: 64 * 1024 }), fc.integer({ min: 10_000, max: 50_000 }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(size, { minLength: 1, maxLength: 8 }), (sizes) => {
       const recorder = new JoiningRecorder();
       const parser = new FrameParser(recorder, 131_072);
@@ -433,7 +433,7 @@ test('a frame in many small chunks takes linear time', () => {
   assert.ok(copied <= body.length + 200, `${copied} bytes copied for a frame of ${body.length}`);
 });
 
-test('random streams in random chunks give the same result as in one chunk', () => {
+test('random streams in random chunks give the same result as in one chunk', async () => {
   const part = fc.oneof(
     fc
       .record({
@@ -447,7 +447,7 @@ test('random streams in random chunks give the same result as in one chunk', () 
     fc.constant(frame(2, 1, header(3))),
     fc.uint8Array({ maxLength: 20 }).map((body) => frame(3, 1, Buffer.from(body))),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(part, { maxLength: 12 }),
       fc.array(fc.integer({ min: 1, max: 60 }), { minLength: 1 }),

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { FrameParser } from '../../proto/amqp091/frame-parser.ts';
 import {
   ACK_FRAME_BYTES,
@@ -125,9 +125,9 @@ test('an empty body has a header of size 0 and no body frame', () => {
   }
 });
 
-test('the body arrives complete, whatever the parts of the message and the frame size of the peer', () => {
+test('the body arrives complete, whatever the parts of the message and the frame size of the peer', async () => {
   const sizes = fc.integer({ min: 1, max: 700 });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.uint8Array({ maxLength: 2000 }),
       fc.nat({ max: 2000 }),

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { LazyMap, LazySet } from '../../proto/base/collections/lazy-map.ts';
 import { RingQueue } from '../../proto/base/collections/ring-queue.ts';
 
@@ -13,7 +13,7 @@ const step = fc.record({
   value: fc.nat({ max: 100 }),
 });
 
-test('LazyMap and LazySet behave like Map and Set, also before the first entry and after clear', () => {
+test('LazyMap and LazySet behave like Map and Set, also before the first entry and after clear', async () => {
   const property = fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
     const [map, model] = [new LazyMap<number, number>(), new Map<number, number>()];
     const [set, setModel] = [new LazySet<number>(), new Set<number>()];
@@ -36,10 +36,10 @@ test('LazyMap and LazySet behave like Map and Set, also before the first entry a
       assert.deepEqual([set.size, set.has(key), [...set.values()]], [setModel.size, setModel.has(key), [...setModel]]);
     }
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
-test('an iteration that began with one entry sees later changes, as that of a Map does', () => {
+test('an iteration that began with one entry sees later changes, as that of a Map does', async () => {
   const keys = fc.array(fc.record({ isAdded: fc.boolean(), key: fc.nat({ max: 5 }) }), { maxLength: 6 });
   const property = fc.property(keys, (changes) => {
     const [map, set, model] = [new LazyMap<number, number>(), new LazySet<number>(), new Set([-1])];
@@ -56,7 +56,7 @@ test('an iteration that began with one entry sees later changes, as that of a Ma
     const [ofMap, ofSet, expected] = iterations.map((iteration) => [...iteration]);
     assert.deepEqual([ofMap, ofSet], [expected, expected]);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 test('new instances share no entries', () => {

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compilePattern, type MatchOutcome, PATTERN_BYTES_MAX } from '../../proto/base/patterns/pattern.ts';
 
 function outcomeOf(text: string, subject: string, stepsMax?: number): MatchOutcome {
@@ -246,8 +246,8 @@ const pattern: fc.Arbitrary<string> = fc.letrec<{ node: string }>((tie) => ({
   ),
 })).node;
 
-test('random patterns match the same subjects as in JavaScript', () => {
-  fc.assert(
+test('random patterns match the same subjects as in JavaScript', async () => {
+  await fc.assert(
     fc.property(
       pattern,
       fc.string({ unit: fc.constantFrom('a', 'b', '1', '.', '-'), maxLength: 8 }),
@@ -263,7 +263,7 @@ test('random patterns match the same subjects as in JavaScript', () => {
   );
 });
 
-test('random text causes at most a pattern error', () => {
+test('random text causes at most a pattern error', async () => {
   const pieces = fc.constantFrom(
     '(',
     ')',
@@ -296,7 +296,7 @@ test('random text causes at most a pattern error', () => {
     '#',
     '\u00e9',
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: pieces, maxLength: 14 }), (text) => {
       const compiled = compilePattern(text);
       if (compiled.type === 'pattern') compiled.test('a1(b)', 20_000);

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   decodeProperties,
   encodeProperties,
@@ -58,8 +58,8 @@ const scanOf = (bytes: Buffer, into = new PropertyScan()): PropertyScan => {
 const textAt = (bytes: Buffer, start: number, end: number): string | null =>
   start < 0 ? null : bytes.toString('utf8', start, end);
 
-test('all 14 properties can be read back from their bytes', () => {
-  fc.assert(
+test('all 14 properties can be read back from their bytes', async () => {
+  await fc.assert(
     fc.property(properties, (values) => {
       const bytes = encodeProperties(values);
       assert.deepEqual(decodeProperties(bytes, 0, bytes.length), values);
@@ -67,9 +67,9 @@ test('all 14 properties can be read back from their bytes', () => {
   );
 });
 
-test('the scan finds the same values as the decoder, whatever it scanned before', () => {
+test('the scan finds the same values as the decoder, whatever it scanned before', async () => {
   const scan = new PropertyScan(); // one object for all, to find values left over from the previous message
-  fc.assert(
+  await fc.assert(
     fc.property(properties, fc.nat({ max: 9 }), (values, offset) => {
       const encoded = encodeProperties(values);
       const bytes = Buffer.concat([Buffer.alloc(offset, 0xff), encoded, Buffer.alloc(3, 0xff)]);
@@ -181,8 +181,8 @@ test('the unused property flag is ignored', () => {
   assert.equal(scanOf(Buffer.from('1002' + '02', 'hex')).deliveryMode, 2);
 });
 
-test('one property is replaced or removed, and the others stay the same byte for byte', () => {
-  fc.assert(
+test('one property is replaced or removed, and the others stay the same byte for byte', async () => {
+  await fc.assert(
     fc.property(properties, maybe(shortText), (values, replyTo) => {
       const bytes = encodeProperties(values);
       const rewritten = rewriteProperties(bytes, 0, bytes.length, { replyTo, expiration: null });

@@ -1,7 +1,7 @@
 /** LIKE gives the same results with and without an index of the text, and the index saves most of the steps. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { LikeWork, like, patternOf } from '../../proto/base/sql/sql-like.ts';
 import { bytesOf } from '../../proto/base/sql/sql-operators.ts';
 
@@ -38,7 +38,7 @@ function isLike(text: string, pattern: string): boolean {
   return ends.has(text.length);
 }
 
-test('random patterns match the right texts, also with characters of several bytes and with invalid UTF-8', () => {
+test('random patterns match the right texts, also with characters of several bytes and with invalid UTF-8', async () => {
   const letters = ['a', 'a', 'b', 'ü', 'ѼЬ', '€', '₂', '😀'];
   const texts = [letters.map(bytesOf), ['a', 'b'], [...letters.map(bytesOf), '\x82', '\xe2', '\xf0\x9f']].map((units) =>
     fc.string({ unit: fc.constantFrom(...units), maxLength: 300, size: 'max' }),
@@ -48,7 +48,7 @@ test('random patterns match the right texts, also with characters of several byt
   );
   const ends = fc.constantFrom('', '%', '%');
   const work = indexing();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(...texts), ends, fc.oneof(...patterns), ends, (text, ...parts) => {
       const pattern = parts.join('');
       const results = [new LikeWork(), work].map((each) => run(text, pattern, each).result);

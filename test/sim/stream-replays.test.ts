@@ -52,7 +52,7 @@ class Replay {
     const { world } = this;
     const stream = this.streamOn(this.leader);
     const sink = { onPublished: () => this.count++, onFlow() {} };
-    for (const until = this.count + CHUNKS; this.count < until; ) {
+    for (const until = this.count + CHUNKS; this.count < until;) {
       const before = this.count;
       stream.append(appendOf('', [[TEXT]]), sink, 0);
       await world.liveUntil(() => this.count > before, 10_000, 'a confirm');

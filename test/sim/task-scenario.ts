@@ -70,7 +70,7 @@ export async function tasks(seed: number): Promise<TaskWorld> {
   await world.live(2000 + random.below(1000));
   await failOwner(world, nodes);
   await repair(world, nodes);
-  for (const untilMs = world.nowMs + STORM_MS; world.nowMs < untilMs; ) {
+  for (const untilMs = world.nowMs + STORM_MS; world.nowMs < untilMs;) {
     const [name, make] = random.pick(FAULTS.filter(([name]) => name !== 'empty disk'));
     world.texts.push(`${world.nowMs.toFixed(1)} fault: ${name}`);
     make(world, nodes, nodes);

@@ -24,7 +24,7 @@ export function serveHttp2Hello(socket: Socket, onCall: (call: Duplex) => void):
   }
   let isFirst = true;
   const server = createServer({ maxSessionMemory: 4, settings: { maxConcurrentStreams: 1 } });
-  server.on('stream', (stream, headers) => {
+  server.on('stream', (stream: ServerHttp2Stream, headers) => {
     stream.on('error', () => {}); // a fault of that connection: 'close' follows
     if (isFirst && headers[':path'] === '/warren.cluster.v1.Cluster/Control' && !stream.closed) {
       onCall(asSocket(stream, socket));

@@ -310,7 +310,7 @@ export class PeerStream implements ReadTarget, SlabSink {
   };
 
   private copyIn(chunk: Buffer): void {
-    for (let at = 0; at < chunk.length && !this.isOver; ) {
+    for (let at = 0; at < chunk.length && !this.isOver;) {
       const bytes = chunk.copy(this.nextBuffer(), 0, at);
       at += bytes;
       if (!this.onRead(bytes)) this.socket.pause();

@@ -121,7 +121,7 @@ export class Leaders {
     if (answer === null || question.type !== 'slice') return answer;
     const { token, bytes, attachment, ...fields } = answer;
     const payload = attachment.length === bytes ? attachment : Buffer.concat([attachment], bytes);
-    for (let start = attachment.length; start < bytes; ) {
+    for (let start = attachment.length; start < bytes;) {
       const piece = await ask({ token, start });
       if (piece === null) return null;
       start += piece.attachment.copy(payload, start);

@@ -117,7 +117,7 @@ function* itemPositions(text: string, list: Mark): Generator<string, void> {
     isBeforeItem = char === ',' && depth === 1;
     if (char === '[' || char === '{') depth++;
     else if (char === ']' || char === '}') depth--;
-    else if (char === '"') for (at++; text[at] !== '"'; ) at += text[at] === '\\' ? 2 : 1;
+    else if (char === '"') for (at++; text[at] !== '"';) at += text[at] === '\\' ? 2 : 1;
   }
 }
 

@@ -201,7 +201,7 @@ async function remove(queue: LocalQueue, ids: readonly string[]): Promise<Leader
   const left = new Set(ids);
   const places = ids.map(placeOf).sort(orderOf(queue));
   const until = Math.max(...places.map(({ position }) => position)) + 1;
-  for (let from = places[0] ?? null; from !== null; ) {
+  for (let from = places[0] ?? null; from !== null;) {
     const slice = await browse(queue, { from, until, countMax: SLICE_COUNT_MAX }, (item) => left.delete(idOf(item)));
     if (slice === null) return null;
     from = firstFrom(queue, places, slice.next);

@@ -79,7 +79,7 @@ export class Transfer {
     const question = { type: 'scan', selection, skipCount: 0, bodyBytesMax } as const;
     const countsAll = isDryRun && this.target === null && this.until === null && isEverything(selection);
     let nextBatchMs = 0;
-    for (let from: Place | null = HEAD; from !== null && status.matched < totalMax; ) {
+    for (let from: Place | null = HEAD; from !== null && status.matched < totalMax;) {
       await this.waitUntil(nextBatchMs);
       if (this.isCancelled) return 'cancelled';
       const startMs = performance.now();

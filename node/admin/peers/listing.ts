@@ -69,7 +69,7 @@ export class Listing {
     question: Report,
     rows: Map<number, Cells[]>,
   ): Promise<void> {
-    for (let at = 0; at < ids.length; ) {
+    for (let at = 0; at < ids.length;) {
       const rest = ids.slice(at);
       const answer = await this.ask(nodeId, { ...question, about: this.about, columns: this.columns, ids: rest });
       if (answer === null) return;
@@ -89,7 +89,7 @@ export class Listing {
 
   /** @param only names or ids of connections; null for all */
   async *ofConnections(nodeId: string, only: readonly string[] | null = null): AsyncGenerator<Cells> {
-    for (let after: unknown = -1; after !== null; ) {
+    for (let after: unknown = -1; after !== null;) {
       const answer = await this.ask(nodeId, { about: this.about, columns: this.columns, after, only });
       if (answer === null) return;
       yield* answer['rows'] as readonly Cells[];

@@ -33,7 +33,7 @@ function gateServer(server: Http2Server, gate: StreamGate): void {
   const serve = server.listeners('stream');
   invariant(serve.length === 1, `${serve.length} listeners serve the streams of grpc-js, expected 1`);
   server.removeAllListeners('stream');
-  server.on('stream', (stream, headers, ...more) => {
+  server.on('stream', (stream: ServerHttp2Stream, headers, ...more) => {
     gate(stream, headers, () => serve[0]!.call(server, stream, headers, ...more));
   });
 }

@@ -55,7 +55,7 @@ export class ClusterQuestions {
   async clients(kind: ClientKind, keys: readonly string[] | null): Promise<ReadonlyMap<string, Measured>> {
     const sum = new Map<string, Measured>();
     await this.ofMembers(async (member) => {
-      for (let after: number | null = -1; after !== null; ) {
+      for (let after: number | null = -1; after !== null;) {
         const question: StatisticsQuestion = { of: kind, keys, after, times: this.times };
         const answer = await this.ask(member, question, layouts[kind]);
         if (answer === null) return false;

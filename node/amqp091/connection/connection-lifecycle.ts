@@ -20,14 +20,7 @@ const SILENT_CLOSE_DELAY_MS = 3000;
 const CLOSE_TIMEOUT_MS = 5000;
 
 export type ConnectionState =
-  | 'handshake'
-  | 'running'
-  | 'draining'
-  | 'leaving'
-  | 'closing'
-  | 'silent'
-  | 'ended'
-  | 'gone';
+  'handshake' | 'running' | 'draining' | 'leaving' | 'closing' | 'silent' | 'ended' | 'gone';
 
 export class ConnectionLifecycle {
   state: ConnectionState = 'handshake';

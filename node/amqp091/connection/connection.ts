@@ -197,7 +197,7 @@ export class Connection implements ChannelHost, SocketListener, ClientConnection
     const { parser } = this;
     let lentBytes = 0;
     let isAfterCopy = false;
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       const rest = chunk.subarray(at);
       const bodyBytes = this.isCopyingBody ? parser.bodyBytesOf(rest) : 0;
       const piece = rest.subarray(0, bodyBytes || (isAfterCopy ? rest.length : BETWEEN_BODIES_BYTES));

@@ -196,7 +196,7 @@ export class SharedPrefetch {
     const { shares } = this;
     const creditMax = Math.ceil(this.slots.limit / busyCount);
     const step = Math.max(1, Math.floor(spare / busyCount));
-    for (let left = spare; left > 0; ) {
+    for (let left = spare; left > 0;) {
       this.next %= shares.length;
       const share = shares[this.next++]!;
       if (share.state !== 'busy' || share.credit >= creditMax || this.isOutranked(share)) continue;

@@ -111,7 +111,7 @@ export class TopicTrie {
   }
 
   matchExtra(keys: readonly string[], matches: Matches): void {
-    for (let i = 0; i < keys.length; ) {
+    for (let i = 0; i < keys.length;) {
       if (this.stepsPerKey < COSTLY_KEY_STEPS) this.match(keys[i++]!, matches);
       else {
         walk.stepsLeft = matches.topicStepsLeft;

@@ -136,7 +136,7 @@ export class TopicWalk<Node extends WalkedNode<Node>> {
   }
 
   private readAll(): void {
-    for (let isMore = true; isMore; ) isMore = this.readWord();
+    for (let isMore = true; isMore;) isMore = this.readWord();
   }
 
   /** Returns false at the end of the key. */

@@ -41,7 +41,7 @@ export async function republish(
   const addresses = new AddressCache();
   const last = positions.last(positions.rangeCount - 1);
   let count = 0;
-  for (let next = positions.first(0); ; ) {
+  for (let next = positions.first(0); ;) {
     const { items, isEnd } = await new Promise<{ items: QueuedMessage[]; isEnd: boolean }>((resolve) => {
       const onItems = (items: QueuedMessage[], isEnd: boolean): void => resolve({ items, isEnd });
       new LaneReading(source, addresses, BATCH_MESSAGES, BATCH_BYTES, onItems).start(null, next, last);

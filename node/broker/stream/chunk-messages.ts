@@ -92,7 +92,7 @@ export function* chunkMessages(
   stream: string,
   from: number,
 ): Iterable<{ offset: number; message: Message | null }> {
-  for (const walk = new ChunkWalk(chunk, from); walk.hasMore; ) {
+  for (const walk = new ChunkWalk(chunk, from); walk.hasMore;) {
     const isRead = walk.step();
     const { bytes, start, end, offset } = walk;
     if (offset >= from) yield { offset, message: isRead ? codec.read(bytes, start, end, offset, stream) : null };

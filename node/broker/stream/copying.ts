@@ -12,7 +12,7 @@ type Rows = Iterable<readonly [name: string, value: number | string]>;
 /** Yields the messages of a run that follow the offset `after`. @param name that of the publisher */
 export function* piecesOf(name: string, run: Run, after = -1): Generator<Piece> {
   const { firstOffset, entries, filterValues, ...placement } = run;
-  for (let at = 0, last = firstOffset - 1; at < entries.length; ) {
+  for (let at = 0, last = firstOffset - 1; at < entries.length;) {
     const [out, places]: [ByteWriter, number[]] = [new ByteWriter(), []];
     let count = 0;
     for (; at < entries.length && places.length < 3 * APPEND_ENTRIES_MAX; at++) {

@@ -132,7 +132,7 @@ export function partsOf(carrier: Message, sizes: readonly number[]): Buffer[] {
   let at = 0;
   return sizes.map((size) => {
     const taken: Buffer[] = [];
-    for (let left = size; left > 0; ) {
+    for (let left = size; left > 0;) {
       const piece = pieces[index]!.subarray(at, at + left);
       if (piece.length > 0) taken.push(piece);
       left -= piece.length;

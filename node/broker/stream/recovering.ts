@@ -20,7 +20,7 @@ export async function recoverChunks(upstream: Upstream, log: StreamLog, position
   const reader = new EntryReader(log, name);
   let count = 0;
   for (let i = 0; i < positions.rangeCount; i++) {
-    for (let position = positions.first(i); position <= positions.last(i); ) {
+    for (let position = positions.first(i); position <= positions.last(i);) {
       const { entries, next } = await reader.read(position, positions.last(i), READ_BYTES);
       const payloads = entries.filter(({ head }) => head.kind === EntryKind.chunk).map(({ payload }) => payload);
       const outcomes = await Promise.all(payloads.map((payload) => publish(upstream, unnamedBatch(payload))));

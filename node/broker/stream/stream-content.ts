@@ -129,7 +129,7 @@ export class StreamContent {
   /** Applies the entries from a checkpoint on. Returns null if they do not tell the last chunk. */
   private async replay(from: number, last: number, skip: (error: unknown) => void): Promise<LastChunk | null> {
     let lastChunk: LastChunk | null = null;
-    for (let position = from; position <= last; ) {
+    for (let position = from; position <= last;) {
       try {
         const { entries, next } = await this.reader.read(position, last, SCAN_BYTES);
         for (const { position: at, head, payload } of entries) {
@@ -314,7 +314,7 @@ export class StreamContent {
     const isWrong = (chunk: Oldest | null): boolean =>
       chunk !== null && (chunk.timestampMs > latestMs || chunk.timestampMs < earliestMs);
     let offset: number | null = null;
-    for (let low = this.first, high = last; low <= high; ) {
+    for (let low = this.first, high = last; low <= high;) {
       const middle = Math.floor((low + high) / 2);
       const found = await this.oldestFrom(middle, last);
       let [at, chunk] = [middle, found];

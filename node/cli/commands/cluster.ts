@@ -100,7 +100,7 @@ async function forgetClusterNode({ link, args, options }: CommandContext): Promi
 async function awaitOnlineNodes({ link, args, options, nodeName }: CommandContext): Promise<void> {
   const wanted = Number(args[0]);
   const untilMs = performance.now() + options.timeoutSeconds * 1000;
-  for (let running = -1; running < wanted; ) {
+  for (let running = -1; running < wanted;) {
     if (running >= 0) await pause(POLL_MS);
     try {
       running = textsOf(await link.call('RunningNodes', {}), 'names').length;

@@ -7,8 +7,7 @@ import { boolean, byteSize, fraction, integer } from '../values.ts';
 
 /** A limit in bytes, or as a share of a size that is measured later. */
 export type Watermark =
-  | { readonly type: 'relative'; readonly fraction: number }
-  | { readonly type: 'absolute'; readonly bytes: number };
+  { readonly type: 'relative'; readonly fraction: number } | { readonly type: 'absolute'; readonly bytes: number };
 
 const memoryDefault: Watermark = { type: 'relative', fraction: 0.4 };
 const diskDefault: Watermark = { type: 'absolute', bytes: 50_000_000 };

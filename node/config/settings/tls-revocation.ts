@@ -10,8 +10,7 @@ import { type Entry, type Problem, problemOf } from '../setting.ts';
 import { filledText, integer } from '../values.ts';
 
 export type CrlSource =
-  | { readonly type: 'dir'; readonly path: string }
-  | { readonly type: 'http'; readonly timeoutMs: number };
+  { readonly type: 'dir'; readonly path: string } | { readonly type: 'http'; readonly timeoutMs: number };
 
 export const CRL_SOURCE_KEY = /^crl_sources\.[^.]+(\.path|\.timeout)?$/;
 

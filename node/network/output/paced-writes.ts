@@ -31,7 +31,7 @@ export class PacedWrites implements SocketOutput {
     }
     let room = 0;
     for (const piece of pieces) {
-      for (let at = 0; at < piece.length; ) {
+      for (let at = 0; at < piece.length;) {
         if (room === 0) {
           slices.push({ pieces: [], onWritten: null });
           room = SLICE_BYTES;

@@ -21,7 +21,7 @@ export class Unmasker {
 
   /** Takes the next bytes of the connection. */
   push(chunk: Buffer): void {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       if (this.headAt < this.payloadAt) this.readHead(chunk, at++);
       else {
         const end = Math.min(chunk.length, at + this.payloadLeft);

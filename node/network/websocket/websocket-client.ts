@@ -131,7 +131,7 @@ export class WebSocketClient extends SocketTransport implements ClientSocket {
     const { webSocket, messageEnds } = this;
     const offset = this.writtenBytes;
     this.writtenBytes += piece.length;
-    for (let start = 0; start < piece.length; ) {
+    for (let start = 0; start < piece.length;) {
       const message = messageEnds.peek();
       const messageEnd = message === null ? piece.length : message.offset - offset;
       const end = Math.min(messageEnd, piece.length);

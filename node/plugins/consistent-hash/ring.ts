@@ -35,7 +35,7 @@ export class Ring {
     if (owners.length === 0) return null;
     const bucket = jumpHash(hash, ends.at(-1)!);
     let low = 0;
-    for (let high = ends.length - 1; low < high; ) {
+    for (let high = ends.length - 1; low < high;) {
       const middle = (low + high) >>> 1;
       if (ends[middle]! > bucket) high = middle;
       else low = middle + 1;

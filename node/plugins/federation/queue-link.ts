@@ -39,7 +39,7 @@ export async function runQueueLink(task: api.Task, link: Link): Promise<void> {
     },
   };
   task.after(0, async () => {
-    for (let flow: api.Flow | null = null; ; ) {
+    for (let flow: api.Flow | null = null; ;) {
       if (await task.hasDemand(object.name)) flow ??= await from.forward(forwarding);
       else {
         await flow?.stop();

@@ -352,7 +352,7 @@ export class Cutover {
 
   private async until(isReached: () => Promise<boolean>, withinMs: number, pollMs = POLL_MS): Promise<boolean> {
     const { task } = this;
-    for (const endMs = task.nowMs() + withinMs; task.nowMs() < endMs; ) {
+    for (const endMs = task.nowMs() + withinMs; task.nowMs() < endMs;) {
       if (await isReached()) return true;
       await new Promise<void>((resolve) => task.after(pollMs, resolve));
     }

@@ -41,9 +41,9 @@ interface Delivered {
 export async function* readMessages(old: api.Broker, queue: string, from: number): AsyncGenerator<Run> {
   const validator = new MessageValidator('rmq-internal', ['impersonator']);
   const isCounted = from >= 0 || (await old.call('queue.declare', { queue, passive: true })).messageCount > 0;
-  for (let prefetch = PREFETCH_FIRST; ; ) {
+  for (let prefetch = PREFETCH_FIRST; ;) {
     const { messages, bytes, isAll } = await read(old, queue, from, prefetch, isCounted ? SILENT_STEPS : EMPTY_STEPS);
-    for (let at = 0; at < messages.length; ) {
+    for (let at = 0; at < messages.length;) {
       const run = runOf(messages, at, validator);
       at += run.entries.length;
       yield run;

@@ -42,7 +42,7 @@ export async function adoptSessions(node: ServedNode, vhost: string, definitions
   const old = sessionsIn(definitions, vhost);
   if (old.queues.length === 0) return;
   // The records come first: one of an earlier migration could otherwise expire, and take the queues along.
-  for (const expiries = [...expiriesOf(old)]; expiries.length > 0; ) {
+  for (const expiries = [...expiriesOf(old)]; expiries.length > 0;) {
     const step = expiries.splice(0, RECORDS_PER_STEP).map(([clientId, expirySeconds]) => {
       const stored = metadata.view.get('mqttSessions', rowKey(vhost, clientId));
       if (stored?.disconnectedAtMs === null) return null;

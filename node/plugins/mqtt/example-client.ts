@@ -52,7 +52,7 @@ export const client: Protocol = {
 
 /** Passes on all complete packets, and returns the remaining bytes. */
 function readPackets(input: Uint8Array, onPacket: (type: number, body: Uint8Array) => void): Uint8Array {
-  for (let rest = input; ; ) {
+  for (let rest = input; ;) {
     const start = rest.findIndex((byte, i) => i > 0 && byte < 128) + 1;
     if (start === 0) return rest;
     const end = start + rest.subarray(1, start).reduceRight((length, byte) => length * 128 + (byte % 128), 0);

@@ -3,8 +3,8 @@ import {
   createPrivateKey,
   createPublicKey,
   createSecretKey,
-  type JsonWebKey,
   type KeyObject,
+  type webcrypto,
   X509Certificate,
 } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -61,7 +61,7 @@ export function parseKey(text: string): KeyObject {
 }
 
 /** @throws Error, whose message may quote the key */
-export function parseJwk(key: JsonWebKey): KeyObject {
+export function parseJwk(key: webcrypto.JsonWebKey & { value?: unknown; x5c?: unknown }): KeyObject {
   const { kty, k, n, x, value, x5c } = key;
   if (kty === 'oct' && k !== undefined) return createSecretKey(k, 'base64url');
   if (kty === 'MAC' && typeof value === 'string') return createSecretKey(value, 'utf8');

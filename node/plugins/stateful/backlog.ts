@@ -99,7 +99,7 @@ export class Backlog {
   private async work(): Promise<void> {
     const { task, held } = this;
     this.isWorking = true;
-    for (let count = 1, pauseMs = RETRY_MS_MIN; held.length > 0; ) {
+    for (let count = 1, pauseMs = RETRY_MS_MIN; held.length > 0;) {
       if (this.bindings !== task.bindings()) held.unshift(...this.unrouted.splice(0));
       this.bindings = task.bindings();
       const own = this.bindings.filter((binding) => destinationOf(binding) === this.destination);

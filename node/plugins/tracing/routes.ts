@@ -110,7 +110,7 @@ function traceFields({ payloadBytesMax, ...others }: TraceStatus): JsonObject {
  * keeps appending.
  */
 async function* contentsOf(traces: NodeTraces, { name, size }: TraceFile): AsyncIterable<Buffer> {
-  for (let offset = 0; offset < size; ) {
+  for (let offset = 0; offset < size;) {
     const part = await traces.readFile(name, offset);
     if (part.length === 0) return;
     yield part.subarray(0, size - offset);

@@ -50,7 +50,7 @@ export class RangeCursor {
     if (this.isGaps) last = first - 1;
     if (this.isGaps || first < from) first = from;
     this.first = first;
-    this.last = last > until ? until : last;
+    this.last = Math.min(last, until);
     if (first > until) this.hasRange = false;
   }
 
@@ -128,7 +128,7 @@ export function intersect(one: RangeCursor, other: RangeCursor): number[][] {
     else if (other.last < one.first) other.skipTo(one.first);
     else {
       const ending = one.last <= other.last ? one : other;
-      writer.add(one.first > other.first ? one.first : other.first, ending.last);
+      writer.add(Math.max(one.first, other.first), ending.last);
       ending.next();
     }
   }

@@ -115,7 +115,7 @@ export class TextIndex {
   /** Returns the number of the first character that begins at `offset` or later. */
   private characterAt(offset: number): number {
     let low = 0;
-    for (let high = this.characterCount; low < high; ) {
+    for (let high = this.characterCount; low < high;) {
       const middle = (low + high) >> 1;
       if (this.offsets[middle]! < offset) low = middle + 1;
       else high = middle;

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SampleRing } from '../../../node/admin/statistics/sample-ring.ts';
 import { SampleStore } from '../../../node/admin/statistics/sample-store.ts';
 
@@ -22,8 +22,8 @@ const step = fc.oneof(
 
 const rowOf = (value: number) => Float64Array.of(value, -value);
 
-test('a ring returns the correct value for every moment that it covers', () => {
-  fc.assert(
+test('a ring returns the correct value for every moment that it covers', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 60 }), (steps) => {
       const stores = [1, 3, 8].map((rows) => new SampleStore(WIDTH, rows));
       const ring = new SampleRing(stores[1]!);

@@ -1,7 +1,7 @@
 /** The heap of deadlines: comparison with a sorted list, the limit per call, and wake-ups of its owner. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DeadlineHeap, type DeadlineItem, DUE_PER_ADVANCE_MAX } from '../../../node/broker/base/deadlines.ts';
 
 class Item implements DeadlineItem {
@@ -16,7 +16,7 @@ class Item implements DeadlineItem {
   }
 }
 
-test('only due items run, once each and in order', () => {
+test('only due items run, once each and in order', async () => {
   const step = fc.tuple(fc.nat({ max: 9 }), fc.oneof(fc.nat({ max: 100 }), fc.constant(Number.POSITIVE_INFINITY)));
   const property = fc.property(fc.array(step, { maxLength: 60 }), fc.nat({ max: 100 }), (steps, nowMs) => {
     const heap = new DeadlineHeap(() => {});
@@ -40,7 +40,7 @@ test('only due items run, once each and in order', () => {
     );
     assert.equal(heap.size, later.length);
   });
-  fc.assert(property, { numRuns: 300 });
+  await fc.assert(property, { numRuns: 300 });
 });
 
 test('one call runs a bounded number of items and requests another call for the rest', () => {

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { checkHeadersBinding, headersPattern, isMatch } from '../../../node/broker/exchange/headers.ts';
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
 import { message } from '../support/messages.ts';
@@ -165,7 +165,7 @@ const tableOf = fc.uniqueArray(fc.tuple(fc.constantFrom('a', 'b', 'c', 'x-a', 'x
   selector: ([name]) => name,
 });
 
-test('a headers pattern gives the same result as a naive matcher', () => {
+test('a headers pattern gives the same result as a naive matcher', async () => {
   const modes = ['all', 'any', 'all-with-x', 'any-with-x'] as const;
   const property = fc.property(fc.constantFrom(...modes), tableOf, tableOf, (mode, wanted, headers) => {
     const counted = wanted.filter(([name]) => mode.endsWith('x') || !name.startsWith('x-'));
@@ -176,5 +176,5 @@ test('a headers pattern gives the same result as a naive matcher', () => {
     const pattern = headersPattern([['x-match', text(mode)], ...wanted]);
     assert.equal(isMatch(pattern, new Map(headers)), expected);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

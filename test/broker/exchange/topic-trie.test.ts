@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Binding } from '../../../node/broker/exchange/binding.ts';
 import { TOPIC_STEPS_MAX } from '../../../node/broker/exchange/matches.ts';
 import { TopicTrie } from '../../../node/broker/exchange/topic-trie.ts';
@@ -64,7 +64,7 @@ const words = (text: string): readonly string[] => (text === '' ? [] : text.spli
 const patternOf = fc.array(fc.constantFrom('a', 'b', 'cc', '', '*', '#'), { maxLength: 6 }).map((w) => w.join('.'));
 const keyOf = fc.array(fc.constantFrom('a', 'b', 'cc', '', 'd'), { maxLength: 7 }).map((w) => w.join('.'));
 
-test('the trie agrees with a backtracking matcher, also after bindings were removed', () => {
+test('the trie agrees with a backtracking matcher, also after bindings were removed', async () => {
   const property = fc.property(
     fc.array(fc.tuple(patternOf, fc.boolean()), { maxLength: 20 }),
     fc.array(keyOf, { minLength: 1, maxLength: 8 }),
@@ -85,7 +85,7 @@ test('the trie agrees with a backtracking matcher, also after bindings were remo
       }
     },
   );
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });
 
 /** A reference for long keys, on which backtracking would not end. `isReached[n]`: the pattern so far matches n words. */
@@ -101,7 +101,7 @@ function isMatchByTable(pattern: readonly string[], key: readonly string[]): boo
   return isReached[key.length]!;
 }
 
-test('the trie agrees with a plain matcher on long patterns, and on several keys of any length', () => {
+test('the trie agrees with a plain matcher on long patterns, and on several keys of any length', async () => {
   const length = fc.oneof(fc.nat(130), fc.constantFrom(31, 32, 33, 63, 64, 65, 255, 256, 257, 700));
   const longKey = length.chain((n) => fc.array(fc.constantFrom(...'aaabcdefx'), { minLength: n, maxLength: n }));
   // A pattern is a key in which some words are replaced, so that many patterns match or almost match.
@@ -136,7 +136,7 @@ test('the trie agrees with a plain matcher on long patterns, and on several keys
       matchCount += expected.flat().length;
     },
   );
-  fc.assert(property, { numRuns: 100, seed: 103 });
+  await fc.assert(property, { numRuns: 100, seed: 103 });
   assert.ok(matchCount > 300, `${matchCount} matches`);
 });
 

@@ -1,10 +1,10 @@
 /** Compares the word table with a Map, for any order of acquire and release. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { WordTable } from '../../../node/broker/exchange/word-table.ts';
 
-test('a word keeps its id while it is in use', () => {
+test('a word keeps its id while it is in use', async () => {
   const word = fc.constantFrom('', 'a', 'b', 'aa', 'ab', 'ä', '☃', 'longer-word', ...'cdefghijklmnopqrstuvwxyz');
   const steps = fc.array(fc.tuple(word, fc.boolean()), { maxLength: 200 });
   const property = fc.property(steps, fc.integer(), (acquisitions, seed) => {
@@ -29,7 +29,7 @@ test('a word keeps its id while it is in use', () => {
     }
     assert.equal(new Set([...uses.values()].map(({ id }) => id)).size, uses.size);
   });
-  fc.assert(property, { numRuns: 200 });
+  await fc.assert(property, { numRuns: 200 });
 });
 
 test('releasing a word more often than it was acquired is reported as a bug', () => {

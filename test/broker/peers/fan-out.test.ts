@@ -1,7 +1,7 @@
 /** Messages that a client of B publishes to several queues of A. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Refusal } from '../../../node/broker/base/refusal.ts';
 import { FAN_OUT_BYTES_MAX } from '../../../node/broker/publishing/queue-writer.ts';
 import { Client } from '../support/client.ts';
@@ -47,7 +47,7 @@ for (const bytes of [5000, 100_000]) {
 test('each queue gets each message once and in order, and each is confirmed, whenever the link breaks', async () => {
   const steps = fc.array(fc.constantFrom(10, 30_000, 70_000, 'turns', 'request', 'answer', 'cut'), { minLength: 20 });
   await fc.assert(
-    fc.asyncProperty(steps, async (chosen) => {
+    fc.property(steps, async (chosen) => {
       const { two, consumers, sink, bodies, publish } = await setUp();
       for (const step of chosen) {
         if (typeof step === 'number') publish(step);

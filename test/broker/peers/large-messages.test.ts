@@ -1,7 +1,7 @@
 /** Large messages between clients of B and queues of A, and the messages of other queues on the same link. */
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
 import { Client } from '../support/client.ts';
 import { TwoBrokers } from '../support/two-brokers.ts';
@@ -76,7 +76,7 @@ test('each queue delivers messages of all sizes once and in order, whenever the 
   const event = fc.constantFrom('turns', 'turns', 'request', 'request', 'request', 'answer', 'answer', 'answer', 'cut');
   const steps = fc.array(fc.oneof(publish, event, event, event), { minLength: 60, maxLength: 100 });
   const names = ['p', 'q'];
-  const property = fc.asyncProperty(steps, async (chosen) => {
+  const property = fc.property(steps, async (chosen) => {
     const two = await setUp();
     const publisher = new Client(two.b);
     const consumers = names.map(() => new Client(two.b));

@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SILENCE_MS_MAX } from '../../../cluster/replication/silence.ts';
 import { PublishResult } from '../../../node/broker/front-end/session.ts';
 import { QueueClient } from '../../../node/broker/proxy/queue-client.ts';
@@ -369,7 +369,7 @@ describe('the link breaks', () => {
       { weight: 1, arbitrary: fc.constant('cut' as const) },
     );
     return fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 120 }), async (steps) => {
+      fc.property(fc.array(step, { maxLength: 120 }), async (steps) => {
         const { two, onB } = await setUp();
         const holder = onB.subscribe({ prefetch: 5 });
         two.settle();

@@ -1,7 +1,7 @@
 /** Compares the ring of pending publishes with a Map, for answers in any order, gaps and growth. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ConfirmTracker } from '../../../node/broker/publishing/confirm-tracker.ts';
 import { message } from '../support/messages.ts';
 
@@ -15,7 +15,7 @@ function has(tracker: ConfirmTracker, token: number): boolean {
   }
 }
 
-test('the tracker counts answers per token as a map would, whatever their order', () => {
+test('the tracker counts answers per token as a map would, whatever their order', async () => {
   const step = fc.tuple(fc.integer({ min: 1, max: 3 }), fc.integer({ min: 1, max: 5 }), fc.nat({ max: 40 }));
   const property = fc.property(fc.array(step, { maxLength: 150 }), (steps) => {
     const tracker = new ConfirmTracker();
@@ -44,7 +44,7 @@ test('the tracker counts answers per token as a map would, whatever their order'
       for (let t = token - 10; t <= token; t++) assert.equal(has(tracker, t), model.has(t), `token ${t}`);
     }
   });
-  fc.assert(property, { numRuns: 200 });
+  await fc.assert(property, { numRuns: 200 });
 });
 
 test('an unanswered token does not prevent the tracking of later ones', () => {

@@ -24,7 +24,7 @@ function ask(bench: TestBench, request: Partial<BrowseRequest>): (Slice | null)[
 
 function browseAll(bench: TestBench, request: Partial<BrowseRequest>): { body: string; position: number }[] {
   const found = [];
-  for (let from: Place | null = HEAD; from !== null; ) {
+  for (let from: Place | null = HEAD; from !== null;) {
     const answers = ask(bench, { ...request, from });
     bench.settle();
     const slice: Slice = answers[0]!;

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { PublishOutcome, SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { bodyOf, type FakeConsumer, TestBench } from '../../support/queues/test-bench.ts';
 
@@ -88,7 +88,7 @@ class Model {
     assert.ok(item !== undefined, `${body} was never published`);
     assert.equal(item.state, 'ready', `${body} is handed out while it is ${item.state}`);
     for (const other of this.items.values()) {
-      const isBefore = other.lane > item.lane || (other.lane === item.lane && other.order < item.order);
+      const isBefore: boolean = other.lane > item.lane || (other.lane === item.lane && other.order < item.order);
       assert.ok(other.state !== 'ready' || !isBefore, `${body} was handed out before ${other.body}`);
     }
     item.state = 'held';
@@ -300,12 +300,12 @@ for (const [name, maxPriority, windowBytesMax] of [
   ['a window of three messages', 0, 500],
   ['priorities and a window of ten messages', 3, 1700],
 ] as const) {
-  test(`a queue delivers in the same order as a naive model: ${name}`, () => {
+  test(`a queue delivers in the same order as a naive model: ${name}`, async () => {
     const property = fc.property(steps, (sequence) => {
       const run = new Run(maxPriority, windowBytesMax);
       for (const step of sequence) run.do(step);
       run.finish();
     });
-    fc.assert(property, { numRuns: 250, seed: 20_240 });
+    await fc.assert(property, { numRuns: 250, seed: 20_240 });
   });
 }

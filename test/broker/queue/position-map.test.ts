@@ -1,7 +1,7 @@
 /** The sharded map of messages by position, compared with a plain Map. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { PositionMap, SHARD_SPAN } from '../../../node/broker/queue/collections/position-map.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 
@@ -33,8 +33,8 @@ const step = fc.record({
   count: fc.integer({ min: 1, max: 2 * SHARD_SPAN }),
 });
 
-test('the map agrees with a plain Map, and tracks the oldest delivery and whether positions are in order', () => {
-  fc.assert(
+test('the map agrees with a plain Map, and tracks the oldest delivery and whether positions are in order', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
       const map = new PositionMap();
       const oracle = new Map<number, number>();

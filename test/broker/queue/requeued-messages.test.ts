@@ -1,7 +1,7 @@
 /** Requeued messages come out in order of position, regardless of the order in which they were requeued. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RequeuedMessages, RUNS_MAX } from '../../../node/broker/queue/lanes/requeued-messages.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 
@@ -9,9 +9,9 @@ function itemAt(position: number): QueuedMessage {
   return new QueuedMessage(1, position, null, 0, false, 0, 0, 0);
 }
 
-test('the lowest position comes first, as in a sorted list', () => {
+test('the lowest position comes first, as in a sorted list', async () => {
   const step = fc.oneof(fc.nat({ max: 60 }), fc.constant('shift' as const));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const returned = new RequeuedMessages();
       const oracle: number[] = [];

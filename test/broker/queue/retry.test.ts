@@ -85,7 +85,7 @@ class Scene extends TestBench {
   browseAll(shouldRemove = (_body: string): boolean => false): string[] {
     assert.ok(this.queue instanceof LocalQueue);
     const bodies: string[] = [];
-    for (let from: Place | null = { lane: 255, position: 0 }; from !== null; ) {
+    for (let from: Place | null = { lane: 255, position: 0 }; from !== null;) {
       const slices: (Slice | null)[] = [];
       const done = (slice: Slice | null) => slices.push(slice);
       this.queue.browse({ from, until: 1e9, countMax: 7, shouldRemove: (_, it) => shouldRemove(bodyOf(it)), done });

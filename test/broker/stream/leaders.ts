@@ -45,7 +45,7 @@ export class Leaders {
     const { content } = this;
     this.bench.drain();
     const found: string[] = [];
-    for (let { position } = await this.run(content.seek(start, 0)); position <= content.committed.position; ) {
+    for (let { position } = await this.run(content.seek(start, 0)); position <= content.committed.position;) {
       const { entries, place } = await this.run(content.read(position, 4000));
       for (const { head, payload } of entries) {
         if (head.kind === EntryKind.chunk) found.push(...textsOf(readChunk(payload)));

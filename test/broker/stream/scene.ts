@@ -30,7 +30,7 @@ export class Scene implements PublishSink {
 
   /** Runs both brokers until they are idle, also in their promises. */
   async settle(): Promise<void> {
-    for (let calm = 0; calm < 2; ) {
+    for (let calm = 0; calm < 2;) {
       await nextTick();
       const { a, b, networkA, networkB } = this.two;
       const isBusy = a.endTurns() + b.endTurns() > 0 || networkA.step() || networkB.step();
@@ -110,7 +110,7 @@ export class Scene implements PublishSink {
 
 export function textsOf(chunk: Chunk): string[] {
   const texts: string[] = [];
-  for (const walk = new ChunkWalk(chunk, 0); walk.hasMore; ) {
+  for (const walk = new ChunkWalk(chunk, 0); walk.hasMore;) {
     if (walk.step()) texts.push(`${walk.offset}:${walk.bytes.toString('latin1', walk.start, walk.end)}`);
   }
   return texts;

@@ -1,7 +1,7 @@
 /** Routing through exchanges, cycles and alternate exchanges finds every reachable queue once. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { message } from '../support/messages.ts';
 import { RoutingTable } from '../support/routing.ts';
 
@@ -80,7 +80,7 @@ test('a route is cacheable unless it passes through a headers exchange', () => {
   assert.deepEqual(table.route('d', 'k', message('d', 'k', { headers: [['a', { t: 'I', v: 2 }]] })), []);
 });
 
-test('the router finds the reachable queues, each once, whatever the bindings are', () => {
+test('the router finds the reachable queues, each once, whatever the bindings are', async () => {
   const names = ['e0', 'e1', 'e2', 'e3', 'e4'];
   const targets = [...names, 'q0', 'q1', 'q2'];
   const edges = fc.array(fc.tuple(fc.constantFrom(...names), fc.constantFrom(...targets)), { maxLength: 30 });
@@ -95,10 +95,10 @@ test('the router finds the reachable queues, each once, whatever the bindings ar
     }
     assert.deepEqual(table.route('e0', 'k'), [...reached].filter((name) => name.startsWith('q')).sort());
   });
-  fc.assert(property, { numRuns: 300 });
+  await fc.assert(property, { numRuns: 300 });
 });
 
-test('removing bindings in any order leaves exactly the others', () => {
+test('removing bindings in any order leaves exactly the others', async () => {
   const property = fc.property(
     fc.constantFrom('direct', 'fanout', 'topic', 'headers'),
     fc.array(fc.tuple(fc.constantFrom('k', 'l'), fc.boolean()), { maxLength: 25 }),
@@ -115,5 +115,5 @@ test('removing bindings in any order leaves exactly the others', () => {
       assert.deepEqual(table.route('x', 'k', message('x', 'k')), expected.sort());
     },
   );
-  fc.assert(property);
+  await fc.assert(property);
 });

@@ -80,7 +80,7 @@ for (const { what, command, rows } of removals) {
     let done = begun.changesSoFar.length;
     assert.ok(done > 0 && done <= ROWS_AT_ONCE_MAX, `${done} rows at once`);
     while (!begun.step(50)) {
-      const now = begun.changesSoFar.length;
+      const now: number = begun.changesSoFar.length;
       assert.ok(now > done && now <= done + 50, `${now - done} rows in a step of 50`);
       done = now;
     }

@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { apply, begin } from '../../../cluster/metadata/apply.ts';
 import { BatchApplication } from '../../../cluster/metadata/apply-batch.ts';
 import { decodeProposal, encodeProposal } from '../../../cluster/metadata/command-codec.ts';
@@ -196,8 +196,8 @@ function replayed(history: readonly Command[]): MetadataState {
   return state;
 }
 
-test('after every command, the indexes match a scan of all rows', () => {
-  fc.assert(
+test('after every command, the indexes match a scan of all rows', async () => {
+  await fc.assert(
     fc.property(histories, (history) => {
       const state = new MetadataState();
       history.forEach((command, i) => {
@@ -210,8 +210,8 @@ test('after every command, the indexes match a scan of all rows', () => {
   );
 });
 
-test('two nodes that apply the same commands agree, also if one of them restarts in between', () => {
-  fc.assert(
+test('two nodes that apply the same commands agree, also if one of them restarts in between', async () => {
+  await fc.assert(
     fc.property(histories, fc.nat(), (history, restart) => {
       let other = new MetadataState();
       const at = restart % history.length;
@@ -231,9 +231,9 @@ test('two nodes that apply the same commands agree, also if one of them restarts
   );
 });
 
-test('a refused batch does not change the state or its order, whatever the size of the steps', () => {
+test('a refused batch does not change the state or its order, whatever the size of the steps', async () => {
   const batches = fc.array(simpleCommands, { minLength: 1, maxLength: 25 });
-  fc.assert(
+  await fc.assert(
     fc.property(histories, batches, fc.integer({ min: 1, max: 5 }), (history, batch, stepSize) => {
       const state = replayed(history);
       const before = contentsOf(state);
@@ -252,9 +252,9 @@ test('a refused batch does not change the state or its order, whatever the size 
   );
 });
 
-test('a successful batch has the same effect as its commands one by one', () => {
+test('a successful batch has the same effect as its commands one by one', async () => {
   const batches = fc.array(simpleCommands, { minLength: 1, maxLength: 25 });
-  fc.assert(
+  await fc.assert(
     fc.property(histories, batches, (history, batch) => {
       const index = history.length + 1;
       const whole = replayed(history);
@@ -268,8 +268,8 @@ test('a successful batch has the same effect as its commands one by one', () => 
   );
 });
 
-test('the rows that were saved after each command produce the same state again', () => {
-  fc.assert(
+test('the rows that were saved after each command produce the same state again', async () => {
+  await fc.assert(
     fc.property(histories, (history) => {
       const state = new MetadataState();
       const disk = new Map<string, Map<string, string>>();
@@ -287,8 +287,8 @@ test('the rows that were saved after each command produce the same state again',
   );
 });
 
-test('a snapshot replaces any state completely, and its changes describe the difference', () => {
-  fc.assert(
+test('a snapshot replaces any state completely, and its changes describe the difference', async () => {
+  await fc.assert(
     fc.property(histories, histories, (mine, theirs) => {
       const state = replayed(mine);
       const source = replayed(theirs);
@@ -303,8 +303,8 @@ test('a snapshot replaces any state completely, and its changes describe the dif
   );
 });
 
-test('no JSON value stops the state machine', () => {
-  fc.assert(
+test('no JSON value stops the state machine', async () => {
+  await fc.assert(
     fc.property(fc.jsonValue(), fc.string(), (value, type) => {
       const state = replayed([{ type: 'put-vhost', vhost: vhost({ name: 'v' }), mode: 'put' }]);
       const before = contentsOf(state);

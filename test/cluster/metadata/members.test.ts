@@ -56,7 +56,7 @@ class World {
 
   /** Applies the steps of the operator's change, and then the steps of the placement until none is left. */
   change(nodeId: string, isMember: boolean): string {
-    for (let step = memberStep(this.queue, { nodeId, isMember }, this.wish, this.nodes()); step !== null; ) {
+    for (let step = memberStep(this.queue, { nodeId, isMember }, this.wish, this.nodes()); step !== null;) {
       this.apply(step);
       step = memberStep(this.queue, { nodeId, isMember }, this.wish, this.nodes());
     }
@@ -65,7 +65,7 @@ class World {
 
   settle(): string {
     this.fill();
-    for (let step = nextStep(this.queue, this.wish, this.nodes()); step !== null; ) {
+    for (let step = nextStep(this.queue, this.wish, this.nodes()); step !== null;) {
       this.apply(step);
       this.fill();
       step = nextStep(this.queue, this.wish, this.nodes());

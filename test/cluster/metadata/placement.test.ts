@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { apply } from '../../../cluster/metadata/apply.ts';
 import { type QueueDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import {
@@ -291,7 +291,7 @@ describe('an existing queue', () => {
     });
   });
 
-  test('after any change of policies, the planner reaches the wanted state and stops', () => {
+  test('after any change of policies, the planner reaches the wanted state and stops', async () => {
     const names = fc.uniqueArray(fc.constantFrom('rabbit@a', 'rabbit@b', 'rabbit@c', 'rabbit@d', 'rabbit@x'), {
       minLength: 1,
     });
@@ -301,7 +301,7 @@ describe('an existing queue', () => {
       fc.record({ 'ha-mode': fc.constant('exactly'), 'ha-params': fc.integer({ min: 1, max: 5 }) }),
       fc.record({ 'ha-mode': fc.constant('nodes'), 'ha-params': names }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(policy, { minLength: 2, maxLength: 5 }), (policies) => {
         const state = stateWith(policies[0] ?? null);
         for (const next of policies.slice(1)) {

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Command, CommandReply } from '../../../cluster/metadata/commands.ts';
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import { stateFromRows } from '../../../cluster/metadata/snapshot.ts';
@@ -158,7 +158,7 @@ describe('members', () => {
   });
 });
 
-test('after any changes, members have replicas, the leader is a member, versions rise, epochs never fall, and a disc node stays', () => {
+test('after any changes, members have replicas, the leader is a member, versions rise, epochs never fall, and a disc node stays', async () => {
   const ids = ['A', 'B', 'C', 'R'];
   const id = fc.constantFrom(...ids);
   const ids4 = fc.uniqueArray(id);
@@ -169,7 +169,7 @@ test('after any changes, members have replicas, the leader is a member, versions
     fc.record({ do: fc.constant('promote' as const), to: id }),
     fc.record({ do: fc.constantFrom('down' as const, 'up' as const, 'restart' as const), nodeId: id }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom('when-synced' as const, 'always' as const),
       fc.boolean(),

@@ -1,7 +1,7 @@
 /** Tests how replicas are spread over zones and moved between nodes, with the real controller and `apply`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { together } from '../../../cluster/metadata/commands.ts';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { membersOf } from '../../../cluster/metadata/members.ts';
@@ -91,7 +91,7 @@ const IGNORE = { resolve() {}, reject() {} };
 const anyZones = fc.array(fc.constantFrom(...'abc-'), { minLength: 4, maxLength: 7 }).map((all) => all.join(''));
 const RUNS = { seed: 50, numRuns: 20 };
 
-test('a queue uses as many zones as it can: when it is new, has grown, has shrunk, or has lost a node', () => {
+test('a queue uses as many zones as it can: when it is new, has grown, has shrunk, or has lost a node', async () => {
   const property = fc.property(
     anyZones,
     fc.nat(3),
@@ -120,10 +120,10 @@ test('a queue uses as many zones as it can: when it is new, has grown, has shrun
       }
     },
   );
-  fc.assert(property, RUNS);
+  await fc.assert(property, RUNS);
 });
 
-test('rebalancing ends with spread queues and even nodes, keeps three complete copies, and moves few at a time', () => {
+test('rebalancing ends with spread queues and even nodes, keeps three complete copies, and moves few at a time', async () => {
   const anyMembers = fc.array(fc.shuffledSubarray(IDS.slice(0, 4), { minLength: 3, maxLength: 3 }), {
     maxLength: 30,
     size: 'max',
@@ -154,7 +154,7 @@ test('rebalancing ends with spread queues and even nodes, keeps three complete c
       assert.ok(Math.max(...loads) - Math.min(...loads) <= 1, `zone ${zone}: ${loads}`);
     }
   });
-  fc.assert(property, RUNS);
+  await fc.assert(property, RUNS);
 });
 
 /** Returns a world in which q has two replicas in zone a, and only D can repair that. */

@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { PEER_FRAME_BYTES_MAX } from '../../../cluster/peer-network.ts';
 import { changedMembership } from '../../../cluster/raft/membership.ts';
 import { Message, MessageType } from '../../../cluster/raft/port.ts';
@@ -115,7 +115,7 @@ test('if the disk accepts no writes, only a limited number of entries is committ
   assert.equal(member.committed.length, 10_000);
 });
 
-test('no answered proposal of a durable object is lost or applied twice, whenever the power fails', () => {
+test('no answered proposal of a durable object is lost or applied twice, whenever the power fails', async () => {
   const lives = fc.array(
     fc.record({
       proposals: fc.integer({ min: 0, max: 30 }),
@@ -124,7 +124,7 @@ test('no answered proposal of a durable object is lost or applied twice, wheneve
     }),
     { minLength: 1, maxLength: 12 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(lives, (plan) => {
       const disk = new SimDisk();
       const answered: string[] = [];

@@ -68,7 +68,7 @@ test('large batches get a fifth of a link or more while small ones keep it full'
   const sender = { replica: { queueId: 2 }, wake() {} };
   const medium = Buffer.alloc(64 * 1024);
   send(1, LARGE, 32);
-  for (let left = 32; left > 0; ) {
+  for (let left = 32; left > 0;) {
     while (links.canSend('b', sender)) send(2, medium);
     if (take()!.queueId === 1) left--;
     assert.ok(network.takenBytes < 5 * 32 * LARGE.length);

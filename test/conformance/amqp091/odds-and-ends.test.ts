@@ -34,7 +34,7 @@ describe('odds and ends', { concurrency: true }, () => {
       channel.publish({ routingKey, mandatory: true, body: String(sequence) });
     }
     const returned = new Set<number>();
-    for (let acked = 0; acked < 20; ) {
+    for (let acked = 0; acked < 20;) {
       const method = await channel.connection.next(channel.number);
       if (method.name === 'basic.return') {
         returned.add(Number(method.body));

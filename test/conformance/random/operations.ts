@@ -2,7 +2,7 @@
  * The steps of the random client as data, so that fast-check can generate and shrink sequences of them. Numbers select
  * a channel, queue or delivery, modulo the number available.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Settle } from './party.ts';
 
 export type Operation =

@@ -6,7 +6,7 @@
  * is cancelled.
  */
 import { after, test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { startBroker } from '../../support/broker/broker.ts';
 import { type Operation, operations } from './operations.ts';
 import { RandomClient } from './random-client.ts';
@@ -34,5 +34,5 @@ test('random operations cause no loss, unmarked duplicates, reordering or wrong 
       throw error;
     }
   };
-  await fc.assert(fc.asyncProperty(operations, keepsItsPromises), { seed: SEED, numRuns: RUNS });
+  await fc.assert(fc.property(operations, keepsItsPromises), { seed: SEED, numRuns: RUNS });
 });

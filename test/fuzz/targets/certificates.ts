@@ -41,7 +41,7 @@ hkjOPQQDAgNJADBGAiEAgsTk9dR81kVYarrmf8WEZgPrBsEotY+oHKGfJpl5Dt4C
 IQC1wLSus3F3BfAL4pxrSN1dE3NPFKK49ZG/6EXC9jjNVQ==`;
 
 function revocationList(der: Buffer): RevocationList {
-  for (const steps = readRevocationList(der); ; ) {
+  for (const steps = readRevocationList(der); ;) {
     const next = steps.next();
     if (next.done === true) return next.value;
   }

@@ -91,7 +91,7 @@ interface Expected {
 /** The reference parser, which reads one whole frame at a time. */
 function expectedOf(stream: Buffer, frameMax: number): Expected {
   const events: string[] = [];
-  for (let at = 0; stream.length - at >= 8; ) {
+  for (let at = 0; stream.length - at >= 8;) {
     const payloadBytes = stream.readUInt32BE(at + 3);
     const type = stream[at]!;
     const channel = stream.readUInt16BE(at + 1);
@@ -131,7 +131,7 @@ function eventsOf(chunks: readonly Buffer[], frameMax: number, stops: Random | n
     assert.ok(parser.bufferedBytes <= size, 'the parser buffers more bytes than it has received');
   }
   // Repeat until the parser is done, because each error and each pause needs another call.
-  for (let before = -1; before !== recorder.calls; ) {
+  for (let before = -1; before !== recorder.calls;) {
     before = recorder.calls;
     attempt(recorder, () => parser.resume());
   }
@@ -153,7 +153,7 @@ function attempt(recorder: Recorder, parse: () => void): void {
 /** Splits the stream at random places. Each chunk lies in the middle of its own buffer. */
 function cut(stream: Buffer, random: Random): Buffer[] {
   const chunks: Buffer[] = [];
-  for (let at = 0; at < stream.length; ) {
+  for (let at = 0; at < stream.length;) {
     const sizeMax = random.oneIn(2) ? Math.max(12, stream.length >>> 6) : stream.length;
     const size = random.oneIn(4) ? 1 : 1 + random.below(sizeMax);
     const piece = stream.subarray(at, at + size);

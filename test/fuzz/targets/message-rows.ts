@@ -74,7 +74,7 @@ function pack(pairs: readonly KeyValue[]): Buffer {
 /** Returns the pairs as a database would: sorted by key, with the last value of each key. */
 function unpack(bytes: Buffer): KeyValue[] {
   const pairs = new Map<string, KeyValue>();
-  for (let at = 0; at + PAIR_HEADER_BYTES <= bytes.length; ) {
+  for (let at = 0; at + PAIR_HEADER_BYTES <= bytes.length;) {
     const keyEnd = at + PAIR_HEADER_BYTES + bytes.readUInt16BE(at);
     const end = keyEnd + bytes.readUInt32BE(at + 2);
     const key = Buffer.from(bytes.subarray(at + PAIR_HEADER_BYTES, keyEnd));
@@ -160,7 +160,7 @@ function saidDamage(events: Events, acceptDamage: boolean): null {
 /** Returns null if a fatal error occurred instead of an answer. */
 async function readToEnd(log: QueueLog, listener: Listener, events: Events): Promise<QueuedMessage[] | null> {
   const all: QueuedMessage[] = [];
-  for (let from = 0; ; ) {
+  for (let from = 0; ;) {
     const before = listener.answers.length;
     log.read(0, from, 2 ** 48 - 1, READ_MAX, 1024 * 1024);
     for (let turns = 0; listener.answers.length === before; turns++) {

@@ -21,7 +21,7 @@ const ADDRESS = new Address('amq.topic', 'a.b');
 function parse(input: Buffer, chunkBytes: () => number): { found: object[]; error: string | null } {
   const { parser, found } = new RecordingParser(1000);
   try {
-    for (let at = 0; at < input.length; ) {
+    for (let at = 0; at < input.length;) {
       const end = at + chunkBytes();
       parser.push(input.subarray(at, end));
       assert.ok(parser.bufferedBytes < parser.packetBytesMax);

@@ -62,7 +62,7 @@ function checkStream(input: Buffer): number {
     },
   };
   const inbox = new PeerInbox(sink, PeerChannel.bulk);
-  for (let at = 0; at + 2 <= input.length; ) {
+  for (let at = 0; at + 2 <= input.length;) {
     const end = at + 2 + input.readUInt16BE(at);
     const message = Buffer.from(input.subarray(at + 2, end));
     if (message.length >= MESSAGE_HEADER_BYTES && message[0] !== FrameKind.link) writeSum(message);

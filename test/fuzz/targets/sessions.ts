@@ -101,7 +101,7 @@ function handshake(random: Random): Buffer {
 }
 
 function* handshakesIn(input: Buffer): Generator<Buffer> {
-  for (let at = 1; at + 2 <= input.length; ) {
+  for (let at = 1; at + 2 <= input.length;) {
     const end = at + 2 + input.readUInt16BE(at);
     yield input.subarray(at + 2, end);
     at = end;
@@ -191,7 +191,7 @@ function play(port: number, first: Buffer, rest: Buffer | null): Promise<Answers
       socket.destroy();
     }, DEADLINE_MS);
     socket.on('connect', () => (rest === null ? socket.end(first) : socket.write(first)));
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       // The node answers an unknown protocol with its own protocol header, which is not a frame.
       if (answers.count === 0 && chunk.subarray(0, 4).equals(PROTOCOL_HEADER.subarray(0, 4))) return;
       try {

@@ -184,7 +184,7 @@ function pack(pairs: readonly KeyValue[]): Buffer {
 
 function unpack(bytes: Buffer): KeyValue[] {
   const pairs = new Map<string, KeyValue>();
-  for (let at = 0; at + 3 < bytes.length; ) {
+  for (let at = 0; at + 3 < bytes.length;) {
     const isSealing = bytes[at] === SEALED;
     const keyEnd = at + 3 + bytes[at + 1]!;
     const end = keyEnd + bytes[at + 2]!;

@@ -130,7 +130,7 @@ test('messages are counted, listed in pages and cancelled, also beyond those tha
     send(body, i < 2300 ? 24 * HOUR_MS : HOUR_MS, `k${i % 2}`, { ...customers[i % 400] });
   await channel.waitForConfirms();
   const rows = [];
-  for (let page = await api.ok('GET', `${LIST}many`); page.length > 0; ) {
+  for (let page = await api.ok('GET', `${LIST}many`); page.length > 0;) {
     rows.push(...page);
     page = await api.ok('GET', `${LIST}many&limit=700&cursor=${page.at(-1).cursor}`);
   }

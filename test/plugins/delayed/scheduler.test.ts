@@ -156,7 +156,7 @@ function backlog(waitedMs: number) {
     const filter = { id: messageOf(serial).id, message_id: null, routing_key: null, header: null };
     let count = 0;
     for (const stage of STAGES.keys()) {
-      for (let from: number | null = 0; from !== null; ) {
+      for (let from: number | null = 0; from !== null;) {
         const page = (await answer(scheduler, { type: 'cancel', stage, from, filter })) as Cancelled;
         count += page.count;
         if (page.isDone === true) return count;

@@ -1,7 +1,7 @@
 /** Logins in each relayed protocol, in forms that client libraries do not send. The sockets close with the test. */
 import { createConnection } from 'node:net';
 import type { TestContext } from 'node:test';
-import mqttPacket from 'mqtt-packet';
+import * as mqttPacket from 'mqtt-packet';
 import { sendStartOk, start } from '../../support/raw-client/connect.ts';
 import { RawConnection } from '../../support/raw-client/connection.ts';
 import { encodeTable } from '../../support/raw-client/table.ts';

@@ -32,7 +32,7 @@ for (const [Ends, frames] of [
       const found: number[] = [];
       for (let start = 0; start < stream.length; start += size) {
         const chunk = stream.subarray(start, start + size);
-        for (let at = 0; at >= 0 && at < chunk.length; ) {
+        for (let at = 0; at >= 0 && at < chunk.length;) {
           at = ends.next(chunk, at);
           if (at >= 0) found.push(start + at);
         }

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createConnection, createServer } from 'node:net';
 import { type TestContext, test } from 'node:test';
-import mqttPacket from 'mqtt-packet';
+import * as mqttPacket from 'mqtt-packet';
 import type { StartNodeOptions } from '../../../node/index.ts';
 import { frameBytes, RawStompClient } from '../../support/stomp/client.ts';
 import { openWebSocket } from '../../support/stomp/websocket.ts';

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { createConnection } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import mqtt from 'mqtt';
-import mqttPacket from 'mqtt-packet';
+import * as mqttPacket from 'mqtt-packet';
 import rhea from 'rhea';
 import { RawStompClient } from '../../support/stomp/client.ts';
 import { openWebSocket } from '../../support/stomp/websocket.ts';

@@ -27,7 +27,7 @@ test('a paged search finds the same topics as a scan, for every filter', () => {
   for (const topic of all) if (!kept.has(topic)) index.delete(topic);
   for (const filter of ['#', ...paths([...levels, '+'], 3).flatMap((path) => [path || '+', `${path}/#`])]) {
     const found: string[] = [];
-    for (let from: string | null = ''; from !== null; )
+    for (let from: string | null = ''; from !== null;)
       from = index.search(filter, from, 7, (topic) => found.push(topic) % 3 !== 0);
     assert.deepEqual(
       found,

@@ -24,7 +24,7 @@ const MESSAGES = bodies(5000);
 const QUORUM = { arguments: { 'x-queue-type': 'quorum' } };
 
 async function untilMoving(api: ApiClient, since = 0): Promise<{ node: string; forwarded: number }> {
-  for (const untilMs = performance.now() + 60_000; performance.now() < untilMs; ) {
+  for (const untilMs = performance.now() + 60_000; performance.now() < untilMs;) {
     const [status] = await api.ok('GET', '/api/shovels');
     assert.ok(status.forwarded < MESSAGES.length - 100, 'the shovel has finished before the kill');
     if (status.forwarded > since + 20) return status;

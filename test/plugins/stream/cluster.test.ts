@@ -162,7 +162,7 @@ test('the stream protocol in a cluster', async (context) => {
         () => confirmed >= total,
         async (client) => {
           if ((await client.code(Key.declarePublisher, u8(0), 'producer', 'ledger')) !== Code.ok) return;
-          for (let sent = confirmed; confirmed < total; ) {
+          for (let sent = confirmed; confirmed < total;) {
             for (; sent < Math.min(confirmed + BATCH * BATCHES_IN_FLIGHT, total); sent += BATCH) {
               client.socket.write(
                 publishFrame(

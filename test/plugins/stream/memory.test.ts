@@ -76,7 +76,7 @@ test('a replay sends the chunks of a read in one write, and the next read has be
     },
   );
   assert.equal(await client.subscribe(0, 's', undefined, FRAMES), Code.ok);
-  for (let count = 0; count < FRAMES; ) count += (await client.delivery()).bodies.length;
+  for (let count = 0; count < FRAMES;) count += (await client.delivery()).bodies.length;
   const large = writes.filter(({ bytes }) => bytes > 2 * HIGH_WATER_BYTES);
   assert.ok(
     large.some(({ isNextReadBegun }) => isNextReadBegun),
@@ -91,7 +91,7 @@ test('replays reuse the memory of their reads, and a fast and a slow consumer ge
   for (let i = 0; i < FRAMES; i++) fast.socket.write(publishFrame(0, i, [bodyOf(i)]));
   await fast.confirms(FRAMES);
   const read = async (client: RawStreamClient): Promise<void> => {
-    for (let offset = 0; offset < FRAMES; ) {
+    for (let offset = 0; offset < FRAMES;) {
       for (const body of (await client.delivery()).bodies) assert.ok(body === bodyOf(offset++), `offset ${offset - 1}`);
     }
   };

@@ -165,7 +165,7 @@ export class RawStreamClient {
     const ids: number[] = [];
     while (ids.length < count) {
       const frame = await this.next(Key.publishConfirm);
-      for (frame.take(5); frame.remaining > 0; ) ids.push(frame.u64());
+      for (frame.take(5); frame.remaining > 0;) ids.push(frame.u64());
     }
     return ids;
   }

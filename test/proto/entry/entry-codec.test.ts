@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Address } from '../../../proto/entry/address.ts';
 import { ADDRESSES_MAX, AddressCache } from '../../../proto/entry/address-cache.ts';
 import {
@@ -135,8 +135,8 @@ function fieldsOf(item: QueuedMessage) {
   };
 }
 
-test('entries are read back as they were written', () => {
-  fc.assert(
+test('entries are read back as they were written', async () => {
+  await fc.assert(
     fc.property(fc.array(items, { maxLength: 6 }), (entries) => {
       assert.deepEqual(readAll(recordOf(entries)).map(fieldsOf), entries.map(fieldsOf));
     }),
@@ -144,8 +144,8 @@ test('entries are read back as they were written', () => {
   );
 });
 
-test('a record that is truncated anywhere, or followed by other bytes, is refused', () => {
-  const entries = fc.sample(items, { numRuns: 3, seed: 7 });
+test('a record that is truncated anywhere, or followed by other bytes, is refused', async () => {
+  const entries = await fc.sample(items, { numRuns: 3, seed: 7 });
   const record = recordOf(entries);
   for (let cut = 0; cut < record.length; cut++) {
     assert.throws(() => readAll(Buffer.from(record.subarray(0, cut))), EntryError, `cut at ${cut}`);
@@ -159,8 +159,8 @@ test('a record with another format version is refused, with its number', () => {
   assert.throws(() => readAll(record), { message: 'record format version 2, this version reads 1' });
 });
 
-test('a record with a changed byte is refused, or decoded without reading beyond its end', () => {
-  const record = recordOf(fc.sample(items, { numRuns: 2, seed: 11 }));
+test('a record with a changed byte is refused, or decoded without reading beyond its end', async () => {
+  const record = recordOf(await fc.sample(items, { numRuns: 2, seed: 11 }));
   for (let at = 0; at < record.length; at++) {
     const changed = Buffer.from(record);
     changed[at]! ^= 0xff;

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ClockFrame } from '../../../proto/peer/clock-frame.ts';
 import type { Frame } from '../../../proto/peer/layout.ts';
 import * as members from '../../../proto/peer/member-frames.ts';
@@ -166,16 +166,16 @@ function within(frame: Buffer): Uint8Array {
 }
 
 for (const { name, values, encode, decode } of CODECS) {
-  test(`${name}: decoding returns the message that was sent`, () => {
-    fc.assert(
+  test(`${name}: decoding returns the message that was sent`, async () => {
+    await fc.assert(
       fc.property(values, (value) => assert.deepEqual(decode(within(encode(value))), plain(value))),
       { numRuns: 200 },
     );
   });
 
-  test(`${name}: changed bytes are decoded, or refused with a RangeError`, () => {
+  test(`${name}: changed bytes are decoded, or refused with a RangeError`, async () => {
     const changes = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(values, changes, fc.option(fc.nat()), (value, spots, cut) => {
         let frame = encode(value);
         for (const [at, byte] of spots) if (frame.length > 1) frame[1 + (at % (frame.length - 1))] = byte;
@@ -215,8 +215,8 @@ test('the parts of a snapshot add up to the snapshot, and parts with an excessiv
   );
 });
 
-test('the text of a snapshot may begin in the part of its message, and must have the announced length', () => {
-  const [sample] = fc.sample(raftMessage, { numRuns: 1, seed: 1 });
+test('the text of a snapshot may begin in the part of its message, and must have the announced length', async () => {
+  const [sample] = await fc.sample(raftMessage, { numRuns: 1, seed: 1 });
   const sent = { ...sample!, snapshot: { index: 1, term: 1, voters: ['a'], learners: [], textBytes: 3 } };
   const head = raft.encodeRaftMessage(sent);
   const { message, text } = raft.decodeSnapshotMessage([Buffer.concat([head, Buffer.from('ab')]), Buffer.from('c')]);

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { PEER_FRAME_BYTES_MAX } from '../../../cluster/peer-network.ts';
 import { INLINE_BODY_BYTES_MAX } from '../../../proto/entry/entry-codec.ts';
 import { IDEMPOTENT_ID_MIN, type Message } from '../../../proto/entry/message.ts';
@@ -103,7 +103,7 @@ const content = fc.record({ exchange: fc.constantFrom('', 'x', 'ä'), key: fc.st
 const made = ({ exchange, key, body }: { exchange: string; key: string; body: string }): Message =>
   message(exchange, key, { body });
 
-test('every request is read as it was written, with consecutive publishes to one queue in one record', () => {
+test('every request is read as it was written, with consecutive publishes to one queue in one record', async () => {
   const request = fc.oneof(
     fc.tuple(fc.constant('publish' as const), fc.nat({ max: 2 }), fc.boolean(), content),
     fc.tuple(fc.constant('settle' as const), id, id, id, fc.nat({ max: 2 ** 32 - 1 }), id, fc.nat({ max: 2 }), count),
@@ -120,7 +120,7 @@ test('every request is read as it was written, with consecutive publishes to one
     ),
     fc.tuple(fc.constant('flush' as const)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(request, { maxLength: 40 }), (requests) => {
       const frames = new Frames();
       const writer = new QueueRequestWriter(KIND, frames);
@@ -335,7 +335,7 @@ test('a number that is too large to increment is refused', () => {
   );
 });
 
-test('arbitrary bytes cause calls or a RangeError, and never use more memory than their length', () => {
+test('arbitrary bytes cause calls or a RangeError, and never use more memory than their length', async () => {
   const frames = new Frames();
   const writer = new QueueRequestWriter(KIND, frames);
   const small = message('x', 'k', { body: 'hello' });
@@ -352,7 +352,7 @@ test('arbitrary bytes cause calls or a RangeError, and never use more memory tha
     return bytes.subarray(0, Math.max(2, length));
   });
   const random = fc.uint8Array({ maxLength: 200 }).map((bytes) => Buffer.from([KIND, QUEUE_FRAME_VERSION, ...bytes]));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(mutated, random), (bytes) => {
       for (const read of [
         (frame: Buffer) => new QueueRequestReader(recorder<QueueRequestHandler>([]), raise).read(frame),

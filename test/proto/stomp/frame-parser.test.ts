@@ -1,7 +1,7 @@
 /** The parser finds the same frames, and the same errors, wherever a socket splits the stream. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { StompError } from '../../../proto/stomp/errors.ts';
 import { type FrameHead, HEADER_COUNT_MAX, type StompVersion } from '../../../proto/stomp/frame-head.ts';
 import { FrameParser, HEAD_BYTES_MAX } from '../../../proto/stomp/frame-parser.ts';
@@ -121,7 +121,7 @@ test('a stopped parser keeps its input, and continues with the next frame', () =
   assert.deepEqual([commands, parser.bufferedBytes], [['A', 'B', 'C'], 0]);
 });
 
-test('the parser reads any headers and body that the writer has written', () => {
+test('the parser reads any headers and body that the writer has written', async () => {
   const text = (minLength: number) =>
     fc.string({ unit: fc.constantFrom(...'ab \n\r:\\cné€'), minLength, maxLength: 6 });
   const frame = fc.tuple(fc.uniqueArray(fc.tuple(text(1), text(0)), { selector: ([name]) => name }), text(1));
@@ -136,7 +136,7 @@ test('the parser reads any headers and body that the writer has written', () => 
       frames.map(([headers, body]) => ['SEND', [...headers, length(body)], body]),
     );
   });
-  fc.assert(property, { seed: 21, numRuns: 300 });
+  await fc.assert(property, { seed: 21, numRuns: 300 });
 });
 
 test('no header can end a line or a frame, in any version', () => {

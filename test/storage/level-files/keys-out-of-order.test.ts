@@ -12,7 +12,7 @@ import { appendFile, cp, readdir, readFile, rm, writeFile } from 'node:fs/promis
 import { join } from 'node:path';
 import { before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { DamageError, WriteBatch } from '../../../storage/database/key-value.ts';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
 import { readAll } from '../../../storage/database/read-all.ts';
@@ -173,7 +173,7 @@ for (const { tables, make } of [
       at: fc.double({ min: 0, max: 1, noNaN: true }),
       bytes: fc.integer({ min: 1, max: 3000 }),
     });
-    const property = fc.asyncProperty(place, fc.integer({ min: 1, max: 255 }), async ({ at, bytes }, mask) => {
+    const property = fc.property(place, fc.integer({ min: 1, max: 255 }), async ({ at, bytes }, mask) => {
       await rm(path, { recursive: true, force: true });
       await cp(from, path, { recursive: true });
       const table = join(path, (await readdir(path)).find((name) => name.endsWith('.ldb'))!);

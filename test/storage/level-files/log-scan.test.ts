@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { crc32c, isMaskedCrc, StretchChecksums } from '../../../storage/level-files/crc32c.ts';
 import { scanLog } from '../../../storage/level-files/log-scan.ts';
 
@@ -29,13 +29,13 @@ function fragment(bytes: Buffer): Buffer {
   return result;
 }
 
-test('the checksum of a byte range equals the directly computed checksum', () => {
+test('the checksum of a byte range equals the directly computed checksum', async () => {
   const stretches = fc
     .uint8Array({ minLength: 1, maxLength: 300 })
     .chain((bytes) =>
       fc.tuple(fc.constant(Buffer.from(bytes)), fc.nat(bytes.length), fc.nat(bytes.length), fc.nat(255)),
     );
-  fc.assert(
+  await fc.assert(
     fc.property(stretches, ([bytes, one, other, from]) => {
       const [start, end] = [Math.min(one, other), Math.max(one, other)];
       const checksums = new StretchChecksums(bytes, Math.min(from, start), bytes.length);

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SnappyPacker, unpackSnappy } from '../../../storage/database/snappy.ts';
 
 const PACKED: readonly { readonly what: string; readonly hex: string; readonly text: string }[] = [
@@ -39,7 +39,7 @@ for (const { what, hex } of REFUSED) {
   });
 }
 
-test('whatever is compressed is restored, or does not fit into its target', () => {
+test('whatever is compressed is restored, or does not fit into its target', async () => {
   const packer = new SnappyPacker();
   const piece = fc.tuple(fc.uint8Array({ minLength: 1, maxLength: 90, size: 'max' }), fc.nat(300));
   const order = fc.array(fc.nat(), { maxLength: 60, size: 'max' });
@@ -52,7 +52,7 @@ test('whatever is compressed is restored, or does not fit into its target', () =
       else assert.deepEqual(unpackSnappy(target.subarray(0, bytes)), input);
     }
   });
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });
 
 test('a repetition is restored on both sides of the largest distance of a copy', () => {

@@ -48,7 +48,7 @@ test('with 200,000 messages, memory is bounded, the store opens immediately, and
   const store = await open();
   const listener = new Listener();
   const log = store.open(1, 1, listener);
-  for (let i = 0; i < MESSAGES; ) {
+  for (let i = 0; i < MESSAGES;) {
     for (const end = i + PER_COMMIT; i < end; i++) log.append(queued(i, { body: Buffer.alloc(100) }));
     await settledDown(log, listener);
   }
@@ -64,7 +64,7 @@ test('with 200,000 messages, memory is bounded, the store opens immediately, and
   assert.ok(database.bytesRead > 0 && database.bytesRead < 10_000, `${database.bytesRead} bytes were read to open it`);
   let from = 0;
   let count = 0;
-  for (let isEnd = false; !isEnd; ) {
+  for (let isEnd = false; !isEnd;) {
     const read = await readLane(opened, reader, 0, from, undefined, 2000);
     reader.answers.length = 0;
     for (const item of read.items) opened.settle(item);

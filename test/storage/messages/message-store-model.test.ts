@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { LevelMessageStore } from '../../../storage/messages/level-message-store.ts';
 import type { QueueLog } from '../../../storage/messages/message-store.ts';
@@ -328,7 +328,7 @@ const pageIntoRange: Operation[] = [
 
 test('every stored message survives a crash at any moment, settled ones stay gone, counts are exact', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(operation, { maxLength: 60, size: 'max' }), async (operations) => {
+    fc.property(fc.array(operation, { maxLength: 60, size: 'max' }), async (operations) => {
       const world = new World();
       await world.open();
       for (const one of operations) await world.run(one);
@@ -337,8 +337,7 @@ test('every stored message survives a crash at any moment, settled ones stay gon
     {
       numRuns: Number(process.env['STORAGE_RUNS'] ?? 150),
       examples: [[rangesOfTwoLanes], [oneRangeInAnother], [pageIntoRange]],
-      interruptAfterTimeLimit: 60_000,
-      markInterruptAsFailure: false,
+      plugins: [fc.interruptAfterTimeLimit(60_000)],
     },
   );
 });

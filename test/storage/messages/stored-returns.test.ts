@@ -1,7 +1,7 @@
 /** The counts and due times of returned messages in the log of a queue without replicas, and their table. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { returnRowOf } from '../../../proto/entry/return-row.ts';
 import { DamageError } from '../../../storage/database/key-value.ts';
@@ -257,7 +257,7 @@ test('a synchronisation changes only the pages that differ from those of the lea
   assert.deepEqual(table.changedPages, new Set([1, 2, 3]));
 });
 
-test('a table drops and replaces rows as a plain list does', () => {
+test('a table drops and replaces rows as a plain list does', async () => {
   const position = fc.nat(3 * RETURN_PAGE_POSITIONS);
   const positions = fc.uniqueArray(position, { maxLength: 20, size: 'max' });
   const rowsOf = (all: number[]) => all.toSorted((a, b) => a - b).flatMap((at) => [at, at + 1, at + 2, DUE_MS]);
@@ -274,5 +274,5 @@ test('a table drops and replaces rows as a plain list does', () => {
     check([...leaders, ...own.filter((at) => at > last)]);
     assert.deepEqual(table.upTo(last).flat(), rowsOf(leaders));
   });
-  fc.assert(property, { seed: 1, numRuns: 1000 });
+  await fc.assert(property, { seed: 1, numRuns: 1000 });
 });

@@ -3,7 +3,7 @@
  * compared with the state after each call.
  */
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { PositionSet } from '../../../proto/base/collections/position-set.ts';
 import { Operation, OperationKind } from '../../../proto/entry/operation.ts';
 import type { ReplicaLog } from '../../../storage/replicas/replica-store.ts';

@@ -125,7 +125,7 @@ export class Bench {
   /** Returns the live entries. @throws if a read fails */
   readAll(): Map<number, Buffer> {
     const all = new Map<number, Buffer>();
-    for (let next = 0; ; ) {
+    for (let next = 0; ;) {
       const entries = this.read(next, Number.MAX_SAFE_INTEGER);
       assert.ok(entries !== null, this.told.join());
       if (entries.length === 0) return all;

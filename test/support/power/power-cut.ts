@@ -145,7 +145,7 @@ function tearFile(file: number, synced: number, size: number, tear: Tear): void 
  * contains synced bytes.
  */
 function tearPages(file: number, synced: number, size: number): void {
-  for (let at = synced; at < size; ) {
+  for (let at = synced; at < size;) {
     const end = Math.min(size, at - (at % PAGE_BYTES) + PAGE_BYTES);
     if (Math.random() < 0.5) writeSync(file, Buffer.alloc(end - at), 0, end - at, at);
     at = end;

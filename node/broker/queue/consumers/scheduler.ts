@@ -213,7 +213,7 @@ export class Scheduler {
   /** Returns the next free consumer without acknowledgements, or null. */
   nextAutoAck(): QueueConsumer | null {
     for (const level of this.levels) {
-      for (let consumer = level.first; consumer !== null; ) {
+      for (let consumer = level.first; consumer !== null;) {
         if (consumer.isFree && consumer.request.isAutoAck) return consumer;
         consumer = consumer.next === level.first ? null : consumer.next;
       }
@@ -225,7 +225,7 @@ export class Scheduler {
   hasRoomFor(count: number): boolean {
     let room = this.freeCount;
     for (const { first } of this.levels) {
-      for (let consumer = first; consumer !== null && room < count; ) {
+      for (let consumer = first; consumer !== null && room < count;) {
         const { isFree, unsettledMax, unsettledCount, credit, next } = consumer;
         if (isFree) room += Math.min(unsettledMax - unsettledCount, credit ?? Number.POSITIVE_INFINITY) - 1;
         consumer = next === first ? null : next;

@@ -180,7 +180,7 @@ function positionOf(entry: number): number {
 /** Returns the index of the first entry at or after a position. */
 function indexOf(list: List, position: number): number {
   let low = 0;
-  for (let high = list.length; low < high; ) {
+  for (let high = list.length; low < high;) {
     const middle = (low + high) >>> 1;
     if (list.at(middle) < position * CODES) low = middle + 1;
     else high = middle;

@@ -35,7 +35,7 @@ export class ReleasedMessages {
     countMax: number,
     giveBack: (item: QueuedMessage, by: SubscribeRequest | null, cause: ReturnCause) => void,
   ): boolean {
-    for (let left = countMax; left > 0 && this.parts.length > 0; ) {
+    for (let left = countMax; left > 0 && this.parts.length > 0;) {
       const { items, by, cause, counted } = this.parts[0]!;
       const next = items.next();
       if (next.done === true) {

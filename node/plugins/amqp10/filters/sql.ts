@@ -119,7 +119,7 @@ class Parser {
   }
 
   private chain(operators: typeof SUMS, operand: () => Expression): Expression {
-    for (let left = operand(); ; ) {
+    for (let left = operand(); ;) {
       const operator = operators.get(this.next);
       if (operator === undefined) return left;
       this.index++;

@@ -18,7 +18,7 @@ export abstract class FrameEnds {
 
   /** Consumes a whole chunk. */
   skip(chunk: Buffer): void {
-    for (let at = 0; at >= 0 && at < chunk.length; ) at = this.next(chunk, at);
+    for (let at = 0; at >= 0 && at < chunk.length;) at = this.next(chunk, at);
   }
 
   protected abstract findEnd(chunk: Buffer, at: number): number;

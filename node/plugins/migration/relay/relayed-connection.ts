@@ -205,7 +205,7 @@ export class RelayedConnection implements ClientConnection {
       this.send(chunk);
       return;
     }
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       const end = frames.next(chunk, at);
       const part = chunk.subarray(at, end < 0 ? chunk.length : end);
       at += part.length;

@@ -98,7 +98,7 @@ export class Upstream implements SocketListener {
   /** Returns the next frame. */
   async read(ends: FrameEnds): Promise<Buffer> {
     const parts: Buffer[] = [];
-    for (let bytes = 0; bytes <= ANSWER_BYTES_MAX; ) {
+    for (let bytes = 0; bytes <= ANSWER_BYTES_MAX;) {
       const chunk = this.unparsed.shift();
       if (chunk === undefined) {
         await this.nextInput();

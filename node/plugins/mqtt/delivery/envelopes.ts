@@ -138,7 +138,7 @@ function envelopeOf(
   return {
     topic,
     topicBytes: Buffer.from(topic),
-    qos: publication.qos < match.qos ? publication.qos : match.qos,
+    qos: Math.min(publication.qos, match.qos) as Qos,
     isRetain: publication.isRetain && match.isRetainAsPublished,
     isPublishedRetained: publication.isRetain,
     expiresAtMs: publication.expiresAtMs,

@@ -58,7 +58,7 @@ export class QueueConsumer extends QueueSubscription {
     const { timers } = this.client.context.node;
     let end = Number.POSITIVE_INFINITY;
     const askCounts = (queue: Queue, sink: QueueReplySink): void => queue.counts(sink, 0);
-    for (let idleMs = 0; idleMs < PROGRESS_MS && !this.isEnded && isWanted(); ) {
+    for (let idleMs = 0; idleMs < PROGRESS_MS && !this.isEnded && isWanted();) {
       const before = this.receivedCount;
       const reply = await askQueue(this.session, timers, this.queue, askCounts, { timeoutMs: PROGRESS_MS });
       end = Math.min(end, this.receivedCount + (reply.type === 'counts' ? reply.counts.ready : 0));

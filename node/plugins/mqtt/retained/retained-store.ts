@@ -148,7 +148,7 @@ export class RetainedStore implements TableOwner {
     if (written !== null) await within(ANSWER_MS, written);
     // Another node may just have created the queue.
     await this.parts.metadata.catchUp();
-    for (let from: string | null = ''; from !== null; ) {
+    for (let from: string | null = ''; from !== null;) {
       if (from !== '') await nextTurn();
       const page: Page = await this.page(vhost, filter, from);
       if (page.records.length > 0 || page.next !== null) yield page;

@@ -43,7 +43,7 @@ export class StreamAdmin {
     const rows: ClientRow[] = [];
     const silentNodes: string[] = [];
     for (const { name, ask } of this.members()) {
-      for (let after: unknown = ''; typeof after === 'string'; ) {
+      for (let after: unknown = ''; typeof after === 'string';) {
         const page = await ask({ vhost, after });
         if (page === null) silentNodes.push(name);
         else rows.push(...(page['rows'] as ClientRow[])); // from `answer`

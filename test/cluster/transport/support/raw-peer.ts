@@ -49,7 +49,7 @@ export class RawStream {
     const reader = new SlabReader({ onMessage: (bytes) => this.take(bytes), onCredit() {}, onMalformed: assert.fail });
     reader.isAdmitted = true;
     socket.on('data', (chunk: Buffer) => {
-      for (let at = 0; at < chunk.length; ) {
+      for (let at = 0; at < chunk.length;) {
         const count = chunk.copy(reader.nextBuffer(), 0, at);
         reader.onRead(count);
         at += count;

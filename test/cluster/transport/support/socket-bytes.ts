@@ -26,7 +26,7 @@ export function readSocketBytes(bytes: Buffer, readBytes = () => bytes.length): 
     onMalformed: (text) => assert.fail(new RangeError(text)),
   });
   reader.isAdmitted = true;
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const count = bytes.copy(reader.nextBuffer(), 0, at, at + readBytes());
     assert.ok(count > 0, 'the reader has no room');
     reader.onRead(count);

@@ -80,7 +80,7 @@ export const amqp10Performatives: Target = {
 function parse(input: Buffer, chunkBytes: () => number) {
   const { parser, headers, frames } = new RecordingParser(2000);
   const isValid = isTaken(() => {
-    for (let at = 0; at < input.length; ) {
+    for (let at = 0; at < input.length;) {
       const end = at + chunkBytes();
       parser.push(input.subarray(at, end));
       assert.ok(parser.bufferedBytes < parser.frameBytesMax);

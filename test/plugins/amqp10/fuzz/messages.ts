@@ -111,6 +111,6 @@ export const amqp10Mapping: Target = {
 
 function sectionsIn(payload: Buffer) {
   const sections = [];
-  for (const reader = new ValueReader().reset(payload); reader.at < reader.end; ) sections.push(reader.value());
+  for (const reader = new ValueReader().reset(payload); reader.at < reader.end;) sections.push(reader.value());
   return sections;
 }

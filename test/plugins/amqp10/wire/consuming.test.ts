@@ -45,7 +45,7 @@ test('a message is split to the frame size, waits for the window, and precedes t
   const peer = await (await Peer.begin(port, { maxFrameSize: 512 })).receiver(await queueOf([body]));
   peer.window = 1;
   let received = '';
-  for (let hasMore = true; hasMore; ) {
+  for (let hasMore = true; hasMore;) {
     peer.credit(0, 1, { drain: true });
     const { fields, payload } = await peer.next('transfer');
     assert.ok(payload.length < 512);

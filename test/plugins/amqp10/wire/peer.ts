@@ -82,7 +82,7 @@ export class Peer {
       2 ** 20,
     );
     this.socket = connect({ host: '127.0.0.1', port, noDelay: true });
-    this.socket.on('data', (chunk) => parser.push(chunk));
+    this.socket.on('data', (chunk: Buffer) => parser.push(chunk));
     this.socket.on('error', () => {}).on('close', () => this.inbox.end('closed'));
   }
 

@@ -64,7 +64,7 @@ export const messagesPath = (queue: string): string => `/api/queues/%2F/${queue}
 /** Returns the items of all pages. */
 export async function peekAll(api: ApiClient, queue: string, query = ''): Promise<Json[]> {
   const items = [];
-  for (let cursor = ''; ; ) {
+  for (let cursor = ''; ;) {
     const page = await api.ok('GET', `${messagesPath(queue)}?count=700&${query}${cursor}`);
     items.push(...page.items);
     if (page.next === null) return items;

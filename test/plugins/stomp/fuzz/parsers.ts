@@ -40,7 +40,7 @@ function parse(input: Buffer, random: Random | null): { found: object[]; error: 
     FRAME_BYTES_MAX,
   );
   try {
-    for (let at = 0; at < input.length || isStopped; ) {
+    for (let at = 0; at < input.length || isStopped;) {
       if (isStopped && (at >= input.length || random?.oneIn(2))) {
         isStopped = false;
         parser.resume();
