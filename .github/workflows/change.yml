@@ -13,7 +13,7 @@ jobs:
     timeout-minutes: 90
     # The checks install Debian's packages, mount file systems and create network namespaces.
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v7

@@ -31,7 +31,7 @@ jobs:
         part: ${{ fromJSON(needs.list.outputs.parts) }}
     # The checks install Debian's packages, mount file systems and create network namespaces.
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v7

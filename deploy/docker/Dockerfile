@@ -5,7 +5,7 @@
 # Only the volume with the data must be writable: the root file system
 # may be read-only. Environment and configuration files are those of RabbitMQ's
 # image. See docs/operating/deployment.md.
-ARG NODE_IMAGE=node:24-slim
+ARG NODE_IMAGE=node:26-slim
 
 FROM ${NODE_IMAGE} AS build
 WORKDIR /src

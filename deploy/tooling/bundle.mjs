@@ -16,7 +16,7 @@ const entryPoints = {
 };
 /** Every node loads this module and its imports. */
 const core = 'dist/node/wiring/node.js';
-const common = { bundle: true, platform: 'node', format: 'esm', target: 'node20', logLevel: 'warning', metafile: true };
+const common = { bundle: true, platform: 'node', format: 'esm', target: 'node26', logLevel: 'warning', metafile: true };
 
 // Replaces tsc's output for port.ts by a bundle with the patched raft library, which both the tests and dist/lib use.
 // Decision 0003 has the reason for each patch. Returns the paths of the sources.
@@ -44,7 +44,7 @@ export async function bundleRaft(root) {
 
 // Loads these modules with `require`, because `import` needs more time and memory:
 // - It parses a CommonJS package a second time, to find its exports.
-// - It evaluates all exports of a built-in module. Since Node.js 22, those of node:http load a WebSocket client.
+// - It evaluates all exports of a built-in module. Those of node:http load a WebSocket client.
 function required(names) {
   return {
     name: 'required',

@@ -3,6 +3,7 @@
 //
 // The `prepare` script in package.json runs this file for an installation from a git URL, which has no `prepack` step.
 // npm also calls `prepare` after `npm ci`, but without npm_package_resolved; the script then does nothing.
+import '../../bin/check-node.mjs';
 import { spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, realpathSync, statSync, unlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,12 +17,6 @@ if (process.argv.includes('--help')) {
   console.log(`node deploy/tooling/setup.mjs [--install]
 Installs the packages and builds, if they are outdated. With --install, it does not build.`);
   process.exit(0);
-}
-
-const [major, minor] = process.versions.node.split('.').map(Number);
-if (major < 20 || (major === 20 && minor < 19)) {
-  console.error(`setup: Node ${process.versions.node} is too old, expected 20.19 or newer`);
-  process.exit(1);
 }
 
 removeLinkToClone();

@@ -103,12 +103,6 @@ export const nightlyTests = [
   'perf/process',
   'plugin-host/running-node',
 
-  // Kept: the part `other-node` runs these files.
-  'amqp091/announced-sizes',
-  'amqp091/streams',
-  'host/young-generation',
-  'network/tls/revocation',
-
   // What operators see while a node is down. Kept: clustered/administration and mqtt/operations.
   'clustered/certificate-warnings',
   'clustered/events-and-traces',

@@ -4,7 +4,7 @@
  *
  * If the free space cannot be read, the alarm keeps its state and one warning is logged.
  */
-import { freeSpaceReader } from '../../storage/directory/free-space.ts';
+import { freeSpace } from '../../storage/directory/free-space.ts';
 import type { Repeater } from '../base/repeaters.ts';
 import type { Watermark } from '../config/settings/limits.ts';
 import type { Log } from '../plugin-api/log.ts';
@@ -18,7 +18,7 @@ export interface DiskReader {
 }
 
 export function systemDiskReader(dataDir: string, unwrittenBytes: () => number): DiskReader {
-  return { unwrittenBytes, freeBytes: freeSpaceReader(dataDir) };
+  return { unwrittenBytes, freeBytes: () => freeSpace(dataDir) };
 }
 
 const checkIntervalMs = 1000;

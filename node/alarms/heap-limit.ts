@@ -1,10 +1,9 @@
 /**
  * Finds the limit of V8's old generation. The process crashes when it reaches this limit.
  *
- * V8 reports only the sum of the limits of both generations. The size of the young generation depends on the version
- * and the machine: up to 48 MiB in Node.js 20, and up to 192 MiB in Node.js 24. Unless `--max-old-space-size` is set,
- * that size is measured in a child process whose old generation has a known limit. The child is started only when the
- * heap has grown.
+ * V8 reports only the sum of the limits of both generations. The size of the young generation depends on the machine.
+ * Unless `--max-old-space-size` is set, that size is measured in a child process whose old generation has a known limit.
+ * The child is started only when the heap has grown.
  */
 import { getHeapStatistics } from 'node:v8';
 

@@ -15,6 +15,5 @@ export function garbageCollector(): GarbageCollector {
   const collect: unknown = runInNewContext('gc');
   setFlagsFromString('--no-expose-gc');
   if (typeof collect !== 'function') return { collectYoung() {}, collectAll() {} };
-  // In V8 11, `type: 'major'` has no effect, so a full collection passes no options.
   return { collectYoung: () => void collect({ type: 'minor' }), collectAll: () => void collect() };
 }

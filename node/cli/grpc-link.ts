@@ -263,7 +263,7 @@ function isServiceError(error: unknown): error is ServiceError {
   return error instanceof Error && 'code' in error && 'details' in error && 'metadata' in error;
 }
 
-/** gRPC would send an IP address as the server name, which Node.js 26 refuses. The certificate must still name `host`. */
+/** gRPC would send an IP address as the server name, which Node.js refuses. The certificate must still name `host`. */
 function certifiedRoute(host: string, ca: string): Route {
   const security = credentials.createSsl(Buffer.from(ca), null, null, {
     checkServerIdentity: (_name, certificate) => withIpv6(checkServerIdentity)(host, certificate),

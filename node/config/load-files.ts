@@ -87,11 +87,7 @@ function filesAt(place: string): readonly string[] {
   const pattern = isFolder(place) ? join(place, '*.conf') : place;
   const folder = dirname(pattern);
   if (!basename(pattern).includes('*') || !isFolder(folder)) return [place];
-  const names = new RegExp(
-    `^${basename(pattern)
-      .replace(/[^\w*]/g, '\\$&')
-      .replaceAll('*', '.*')}$`,
-  );
+  const names = new RegExp(`^${basename(pattern).split('*').map(RegExp.escape).join('.*')}$`);
   return readdirSync(folder)
     .filter((name) => names.test(name) && !/^\.[_#]/.test(name)) // skips macOS attribute files and Emacs locks
     .sort()

@@ -10,7 +10,6 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { type GarbageCollector, garbageCollector } from '../base/garbage-collector.ts';
 import { systemRepeater } from '../base/repeaters.ts';
-import { spreadMarking } from './old-generation.ts';
 
 const LOOK_MS = 5000;
 /** The node must stay quiet for this many looks. A shorter pause is probably a part of the load. */
@@ -82,7 +81,6 @@ export class QuietRule {
  */
 export function startShrinking(collector: GarbageCollector): void {
   const compact = getHeapStatistics().used_heap_size <= COMPACTED_BYTES_MAX ? '--compact' : '--no-compact';
-  spreadMarking(false); // a quiet node allocates too little to finish the marking
   setFlagsFromString(`--optimize-for-size --stress-incremental-marking ${compact}`);
   collector.collectYoung();
   setFlagsFromString('--no-optimize-for-size --no-stress-incremental-marking --compact');

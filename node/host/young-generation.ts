@@ -36,10 +36,7 @@ const BUSY_MS = 8000;
 /** Smallest young generation of a busy node. */
 const ROOMY_BYTES = 16 * 1024 * 1024;
 const GROWTH_TO_ROOMY = 8;
-/**
- * Maximum size of the young generation. This is V8's limit up to Node.js 22; Node.js 24 would use 128 MiB of resident
- * memory.
- */
+/** Maximum size of the young generation. V8's own limit would cost much more resident memory. */
 const YOUNG_BYTES_MAX = 32 * 1024 * 1024;
 
 /** A performance entry of type 'gc', with the field that Node's types omit. */
@@ -68,17 +65,6 @@ export class GrowthRule {
     return Math.min(this.longestMs * 2 <= PAUSE_MS_MAX ? 2 : 1, factorMax);
   }
 }
-
-/**
- * Lets the young generation be collected while a full collection marks the heap, as in Node.js 20. V8 12 and 13 would
- * finish the marking at once instead, which stops the event loop for about a millisecond for each MB of heap.
- */
-export function overlapCollections(): void {
-  if (/^1[23]\./.test(process.versions.v8)) setFlagsFromString('--no-separate-gc-phases');
-}
-
-/** False from V8 14 on, which has no such flag. A collection of the young generation on request can then cause that stop. */
-export const canOverlapCollections = Number.parseInt(process.versions.v8, 10) < 14;
 
 /** Sets the growth factor for the whole process. */
 export function setGrowthFactor(factor: number): void {

@@ -20,11 +20,11 @@ export function pageOriginOf(headers: IncomingHttpHeaders, origin: string | unde
   const site = headers['sec-fetch-site'];
   if (site === 'same-origin' || site === 'none') return 'own';
   if (origin === undefined) return site === undefined ? 'own' : 'other';
-  const page = urlOf(origin);
+  const page = URL.parse(origin);
   if (page === null) return 'other';
   let result: PageOrigin = 'other';
   for (const host of requestedHosts(headers)) {
-    const requested = urlOf(`${page.protocol === 'https:' ? 'https' : 'http'}://${host}`);
+    const requested = URL.parse(`${page.protocol === 'https:' ? 'https' : 'http'}://${host}`);
     if (requested === null || canonicalName(requested) !== canonicalName(page)) continue;
     // nginx's variable $host has no port.
     const isSamePort = requested.port === page.port || !/:\d+$/.test(host);
@@ -43,13 +43,4 @@ function requestedHosts(headers: IncomingHttpHeaders): readonly string[] {
 
 function canonicalName({ hostname }: URL): string {
   return hostname === '127.0.0.1' || hostname === '[::1]' ? 'localhost' : hostname;
-}
-
-/** Does not use `URL.canParse`: in optimised code, Node.js 20 accepts texts with it that `new URL` refuses. */
-function urlOf(text: string): URL | null {
-  try {
-    return new URL(text);
-  } catch {
-    return null; // expected: not a URL, such as the origin `null`
-  }
 }

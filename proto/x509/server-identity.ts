@@ -1,5 +1,5 @@
 /**
- * Checks that a certificate names the server that a TLS client has dialled. Several releases of Node.js 22, 24 and 26 match
+ * Checks that a certificate names the server that a TLS client has dialled. Several releases of Node.js 26 match
  * no IPv6 address (nodejs/node#64144), so OpenSSL compares those.
  */
 import { X509Certificate } from 'node:crypto';

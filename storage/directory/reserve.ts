@@ -11,7 +11,7 @@
 import { constants, open, rm, stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isNoSpace } from '../database/key-value.ts';
-import { freeSpaceReader } from './free-space.ts';
+import { freeSpace } from './free-space.ts';
 
 const MIB = 1024 * 1024;
 export const RESERVE_BYTES = 64 * MIB;
@@ -40,7 +40,7 @@ export class Reserve {
   /** File operations run one after the other. */
   private work: Promise<unknown> = Promise.resolve();
 
-  constructor(dataDir: string, freeBytes = freeSpaceReader(dataDir)) {
+  constructor(dataDir: string, freeBytes = () => freeSpace(dataDir)) {
     this.file = join(dataDir, 'reserve');
     this.freeBytes = freeBytes;
   }

@@ -88,34 +88,3 @@ test('a higher growth percentage delays the next full collection', () => {
   const [before, after] = JSON.parse(stdout);
   assert.ok(after > before * 2, `a full collection after ${before} objects, and after ${after}`);
 });
-
-const skip = !process.versions.v8.startsWith('11.') && 'only Node.js 20 has this schedule';
-for (const [heap, objectCount, isShrinking, hasTasks] of [
-  ['a small heap', 200_000, false, true],
-  ['a large heap', 2_000_000, false, false],
-  ['a large heap that shrinks', 2_000_000, true, true],
-] as const) {
-  test(`${heap} is marked ${hasTasks ? 'by tasks with a deadline' : 'only as fast as it allocates'}`, { skip }, () => {
-    const script = `
-      import { setImmediate } from 'node:timers/promises';
-      import { setFlagsFromString } from 'node:v8';
-      import { garbageCollector } from ${urlOf('base/garbage-collector')};
-      import { keepFullCollectionsRare } from ${urlOf('host/old-generation')};
-      import { startShrinking } from ${urlOf('host/quiet-collections')};
-      keepFullCollectionsRare(() => 0);
-      globalThis.kept = Array.from({ length: ${objectCount} }, (_, count) => ({ count }));
-      gc();
-      for (let turn = 0; turn < 3; turn++) await setImmediate();
-      setFlagsFromString('--trace-incremental-marking');
-      if (${isShrinking}) startShrinking(garbageCollector());
-      for (let turn = 0; turn < 200; turn++) {
-        kept[turn] = Buffer.allocUnsafeSlow(${MEBIBYTE});
-        await setImmediate();
-      }`;
-    const flags = ['--expose-gc', '--no-concurrent-marking', '--input-type=module'];
-    const { stdout, stderr } = spawnSync(process.execPath, [...flags, '-e', script], { encoding: 'utf8' });
-    assert.equal(stderr, '');
-    assert.match(stdout, /Step in (v8|task)/i);
-    assert.equal(stdout.includes('Step in task'), hasTasks);
-  });
-}

@@ -56,7 +56,7 @@ function run(script: string): unknown {
     import { setImmediate as nextTurn } from 'node:timers/promises';
     import { getHeapSpaceStatistics } from 'node:v8';
     import { growWhileLoading, setGrowthFactor } from ${JSON.stringify(module)};
-    // The capacity right after a collection. Node.js 24 exceeds it while marking, and releases the empty half at times.
+    // The capacity right after a collection. V8 exceeds it while marking, and releases the empty half at times.
     const mebibytes = () => {
       gc({ type: 'minor' });
       const space = getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space');

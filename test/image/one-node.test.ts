@@ -29,7 +29,7 @@ test('the image works for an unprivileged user on a read-only system', () => {
   writeFileSync(join(configuration, 'conf.d/10.conf'), 'default_user = of-the-folder\n');
   writeFileSync(join(configuration, 'enabled_plugins'), '[].\n');
 
-  assert.equal(container.run('id -u; node --print "parseInt(process.versions.node)"'), '1000\n24\n');
+  assert.equal(container.run('id -u; node --print "parseInt(process.versions.node)"'), '1000\n26\n');
   assert.deepEqual([container.defaultCommand, container.volumes], [['start-warren'], ['/var/lib/warren']]);
   const installed = Number(container.run('du -sb /usr/lib/warren').split('\t')[0]);
   assert.ok(installed < installedBytesMax, `${installed} bytes, at most ${installedBytesMax}`);

@@ -5,7 +5,7 @@ import { refusalOf, type WebSocketEndpoint } from '../../node/network/websocket/
 
 const ENDPOINT = { prefix: 'web_mqtt', path: '/ws', subProtocols: ['mqtt'], origins: [] };
 
-// Found by the fuzzer. Once V8 has optimised its caller, `URL.canParse` of Node.js 20 accepts this origin.
+// Found by the fuzzer. The repetitions let V8 optimise the caller, which then takes another path through the URL parser.
 test('an origin with bytes above 127 that is not a URL is refused, however often it is sent', () => {
   const request = { url: '/ws', headers: { origin: Buffer.from('http://\u01d8').toString('latin1'), host: 'a' } };
   for (let count = 0; count < 50_000; count++) {

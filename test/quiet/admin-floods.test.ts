@@ -77,7 +77,7 @@ const floods: readonly (readonly [what: string, bytes: Buffer])[] = [
 
 /**
  * Resolves when the service has answered a final ping, so that everything was read, or when the connection
- * was closed. Node.js 24 may also end it with GOAWAY, and leave the socket open until the time to authenticate is over.
+ * was closed. Node.js may also end it with GOAWAY, and leave the socket open until the time to authenticate is over.
  */
 function sendToTheEnd(port: number, bytes: Buffer): Promise<void> {
   const socket = connect(port, '127.0.0.1');

@@ -1,5 +1,5 @@
 /**
- * The CRC-32 of zlib, two to three times as fast for large inputs. The zlib of Node.js 20 uses no vector instructions for it.
+ * The CRC-32 of zlib, two to three times as fast for large inputs.
  *
  * The polynomial of CRC-32 divides x^300 + x^155 + x^117 + x^89 + 1, and also that polynomial with x^128 in place of x.
  * So a word of 128 bits can be set to zero without changing the checksum, if it is XORed into the words that follow

@@ -142,8 +142,6 @@ test('TLS with a shared key has version 1.3 and an ephemeral key, and fails with
   for (const key of keys) {
     const secured = await encryptAsClient(await dial(context, server()), key);
     assert.equal(secured.getProtocol(), 'TLSv1.3');
-    // Newer releases of Node.js exchange keys with ML-KEM, which they do not report.
-    if (process.versions.node.startsWith('20.')) assert.match(JSON.stringify(secured.getEphemeralKeyInfo()), /ECDH/);
     assert.equal(String(await once(secured, 'data')), 'hi');
   }
   await assert.rejects(encryptAsClient(await dial(context, server()), deriveKey('three')), /handshake failure/);

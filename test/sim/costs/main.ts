@@ -6,7 +6,7 @@
  * --where lists the functions that allocate most. --write makes the counts the new budgets: give the reason in the commit.
  *
  * The workloads are those of bench/everyday.mjs. Time is simulated and V8 runs predictably, so the machine and its load
- * change no count. The allocations depend on the version of Node.js, so each major version has its own budget for them.
+ * change no count. The allocations depend on the major version of Node.js.
  */
 import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -34,7 +34,6 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
 const RATE = 300;
 const TOLERANCE = 1.05;
 const BUDGETS = join(repositoryRoot, 'test/sim/costs/budgets.json');
-const BYTES = `bytes on Node.js ${Number.parseInt(process.versions.node, 10)}`;
 
 /** Returns a function that lets the workload run until so many more messages are delivered. */
 async function begin(life: Backlog, { queueCount, window, prefetch, ackEvery }: Workload) {
@@ -95,7 +94,7 @@ async function costsOf(workload: Workload): Promise<Record<string, number>> {
   const sites = [...allocations].sort(([, a], [, b]) => b - a);
   if (process.argv.includes('--where'))
     for (const [site, bytes] of sites.slice(0, 40)) console.log(`${(bytes / count).toFixed(0).padStart(8)} ${site}`);
-  const totals = { ...totalsOf(life), [BYTES]: sites.reduce((sum, [, bytes]) => sum + bytes, 0) };
+  const totals = { ...totalsOf(life), bytes: sites.reduce((sum, [, bytes]) => sum + bytes, 0) };
   const perMessage = (name: string, total: number) => Number(((total - (before[name] ?? 0)) / count).toPrecision(4));
   return Object.fromEntries(Object.entries(totals).map(([name, total]) => [name, perMessage(name, total)]));
 }

@@ -12,8 +12,7 @@ export class Locks {
   /** Resolves with the function that releases the lock. */
   async acquire(key: string): Promise<() => void> {
     const previous = this.tails.get(key);
-    let onReleased: () => void;
-    const tail = new Promise<void>((resolve) => (onReleased = resolve));
+    const { promise: tail, resolve: onReleased } = Promise.withResolvers<void>();
     this.tails.set(key, tail);
     await previous;
     return () => {

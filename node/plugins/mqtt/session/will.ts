@@ -87,8 +87,8 @@ async function publish(context: SessionsContext, identity: Identity, will: Store
   const { broker, mapping, retained } = context;
   const key = mapping.routingKeyOf(will.topic);
   if (key === null) throw new Refusal('command-invalid', 'its topic is longer than 255 bytes');
-  let onPublishDone = (_token: number, _isAccepted: boolean): void => {};
-  const confirmed = new Promise<boolean>((resolve) => (onPublishDone = (_, isAccepted) => resolve(isAccepted)));
+  const { promise: confirmed, resolve } = Promise.withResolvers<boolean>();
+  const onPublishDone = (_token: number, isAccepted: boolean): void => resolve(isAccepted);
   const sink = { onPublishDone, onPublisherFlow: () => {} };
   const session = broker.openDeclaringSession(identity, null);
   const publisher = session.createPublisher(sink, 0);
