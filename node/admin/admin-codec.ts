@@ -49,9 +49,9 @@ export function loadAdminMethods(): ReadonlyMap<string, AdminMethodDefinition> {
       requestStream: inStream !== undefined,
       responseStream: outStream !== undefined,
       requestSerialize: (fields) => encode(typeOf(request), fields),
-      requestDeserialize: (bytes) => decode(typeOf(request), limitedReader(bytes)),
+      requestDeserialize: (bytes) => decode(typeOf(request), bytes, REQUEST_TEXTS_MAX),
       responseSerialize: (fields) => encode(typeOf(response), fields),
-      responseDeserialize: (bytes) => decode(typeOf(response), bytes),
+      responseDeserialize: (bytes) => decode(typeOf(response), bytes, Number.POSITIVE_INFINITY),
     });
   }
   return methods;
@@ -62,20 +62,15 @@ function encode(type: protobuf.Type, fields: Fields): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** Counts only texts, because all lists in requests consist of them. */
-function limitedReader(bytes: Buffer): protobuf.Reader {
+/** Counts only texts, because all lists in requests consist of them. Invalid UTF-8 is replaced instead of refused. */
+function decode(type: protobuf.Type, bytes: Buffer, textsMax: number): Fields {
   const reader = protobuf.Reader.create(bytes);
-  const readText = reader.string.bind(reader);
   let count = 0;
-  reader.string = () => {
-    if (++count > REQUEST_TEXTS_MAX) throw new RangeError(`expected at most ${REQUEST_TEXTS_MAX} texts`);
-    return readText();
+  reader.stringVerify = () => {
+    if (++count > textsMax) throw new RangeError(`expected at most ${textsMax} texts`);
+    return reader.string();
   };
-  return reader;
-}
-
-function decode(type: protobuf.Type, bytes: Buffer | protobuf.Reader): Fields {
-  return type.toObject(type.decode(bytes), { longs: Number, defaults: true, arrays: true });
+  return type.toObject(type.decode(reader), { longs: Number, defaults: true, arrays: true });
 }
 
 export function textField(fields: Fields, name: string): string {

@@ -62,7 +62,7 @@ test('changes by warrenctl are recorded with their result and without passwords;
 
 test('an administrator is recorded by name, which the caller cannot set', async () => {
   const server = await serve(certificates.node);
-  const client = new Client(`127.0.0.1:${server.port}`, credentials.createSsl(certificates.node.ca));
+  const client = new Client(`localhost:${server.port}`, credentials.createSsl(certificates.node.ca));
   after(() => client.close());
   const { path, requestSerialize, responseDeserialize } = loadAdminMethods().get('DeleteVhost')!;
   const metadata = new Metadata();
@@ -80,7 +80,7 @@ test('an administrator is recorded by name, which the caller cannot set', async 
 
 test('a refused administrator is logged with name and address, and without the password', async () => {
   const server = await serve(certificates.node);
-  const client = new Client(`127.0.0.1:${server.port}`, credentials.createSsl(certificates.node.ca));
+  const client = new Client(`localhost:${server.port}`, credentials.createSsl(certificates.node.ca));
   after(() => client.close());
   const { path, requestSerialize, responseDeserialize } = loadAdminMethods().get('Ping')!;
   const metadata = new Metadata();

@@ -24,7 +24,7 @@ async function serve(context: TestContext, tls: AdminTls | null): Promise<Ping> 
   const server = await AdminServer.start(place, auth, createFakeOperations(), silentLog);
   const credentials =
     tls === null ? ChannelCredentials.createInsecure() : ChannelCredentials.createSsl(certificates.node.ca);
-  const client = new Client(`127.0.0.1:${server.port}`, credentials);
+  const client = new Client(`localhost:${server.port}`, credentials);
   context.after(async () => {
     client.close();
     await server.stop();

@@ -18,6 +18,7 @@ import {
   loadAdminMethods,
   messagesOf,
   REQUEST_TEXTS_MAX,
+  textField,
   textsOf,
 } from '../../../node/admin/admin-codec.ts';
 import { adminStrangers } from '../../../node/admin/reach/admin-strangers.ts';
@@ -298,6 +299,15 @@ test('a proof is valid once, for one peer and for 30 seconds, and a token is val
   clock.nowMs += tokenLifetimeMs;
   assert.equal(auth.isValid('peer', token), false);
   assert.equal(auth.challenge('peer', Buffer.alloc(15)), null);
+});
+
+test('a text that was cut inside a character does not spoil its request or reply', () => {
+  const { requestSerialize, requestDeserialize, responseSerialize, responseDeserialize } =
+    loadAdminMethods().get('ListQueues')!;
+  const cut = 'a\u{1f407}'.slice(0, 2);
+  assert.match(textField(requestDeserialize(requestSerialize({ vhost: cut })), 'vhost'), /^a\ufffd+$/);
+  const reply = responseDeserialize(responseSerialize({ rows: [{ cells: [{ text: cut }] }] }));
+  assert.match(JSON.stringify(reply), /"text":"a\ufffd+"/);
 });
 
 test('a request with too many texts is refused', async () => {
