@@ -20,6 +20,8 @@ const WATERMARK_BYTES = 128 * MIB;
 /** Allows for data that arrives between two checks, and for memory that the alarm does not count. */
 const OVERSHOOT_BYTES_MAX = 200 * MIB;
 const HELD_MESSAGES = 20_000;
+/** During an alarm, the broker collects garbage about once a second. */
+const COLLECTED_WITHIN_MS = 2000;
 /**
  * Time limit for the end of the alarm, which takes about two seconds on an idle machine. Time in which the broker waits
  * for a processor is not counted.
@@ -54,18 +56,28 @@ for (const [bodyBytes, rounds] of sampleOf([
     const said = new Taker(publisher);
     const publishes: Publishes = { channel: 1, routingKey: queue, bodyBytes, count: 1_000_000 };
     const held = Math.min(HELD_MESSAGES, Math.ceil((64 * MIB) / bodyBytes));
+    const isBlocked = (): boolean => said.count('connection.blocked') > said.count('connection.unblocked');
     let sent = 0;
+    let ackedTag = 0;
+    const ackAll = (): void => {
+      if (taken.lastDeliveryTag > ackedTag) taken.ack(1, (ackedTag = taken.lastDeliveryTag));
+    };
     for (let round = 1; round <= rounds; round += 1) {
-      sent += await publishAll(publisher, { ...publishes, from: sent }, () => said.count('connection.blocked') < round);
+      // Close to the watermark, new garbage can raise an alarm, which the next collection ends.
+      do {
+        sent += await publishAll(publisher, { ...publishes, from: sent }, () => !isBlocked());
+        assert.ok(isBlocked(), 'publishers are told');
+        await delay(COLLECTED_WITHIN_MS);
+      } while (!isBlocked());
       const filledBytes = warren.memory.residentBytes;
-      assert.equal(said.count('connection.blocked'), round, 'publishers are told');
+      const endedAlarms = said.count('connection.unblocked');
 
       // The broker does not read the messages that are sent now.
       const sending = publishAll(publisher, { ...publishes, from: sent, count: held });
       sent += held;
       await delay(1000);
       assert.ok(publisher.unsentBytes > 0, 'the socket of a publisher is not read');
-      assert.equal(said.count('connection.unblocked'), round - 1);
+      assert.equal(said.count('connection.unblocked'), endedAlarms);
 
       // Other clients continue.
       const got = await bystander.mustGet(spare);
@@ -77,14 +89,18 @@ for (const [bodyBytes, rounds] of sampleOf([
       t.diagnostic(`${sent - held} sent, resident ${mib(filledBytes)}, later at most ${mib(peakBytes)}`);
       assert.ok(peakBytes < WATERMARK_BYTES + OVERSHOOT_BYTES_MAX, `resident memory reached ${mib(peakBytes)}`);
 
-      taken.ack(1, taken.lastDeliveryTag);
+      ackAll();
       const acked = clock.now();
-      await said.until('connection.unblocked', () => said.count('connection.unblocked') === round);
+      await said.until('connection.unblocked', () => said.count('connection.unblocked') > endedAlarms);
       const tookMs = Math.round(clock.msSince(acked));
       t.diagnostic(`unblocked ${tookMs} ms after the acks`);
       assert.ok(tookMs < UNBLOCKED_WITHIN_MS, `unblocked ${tookMs} ms after the acks`);
+      // These messages may raise the alarm again.
+      await taken.until('what was held back', () => {
+        ackAll();
+        return taken.messages === sent && !isBlocked();
+      });
       await sending;
-      await taken.until('what was held back', () => taken.messages === sent);
     }
     assert.equal(taken.disorder, null, 'everything came, in order');
     t.diagnostic(`resident at the end ${mib(warren.memory.residentBytes)}, when idle ${mib(warren.idleBytes)}`);

@@ -1,7 +1,6 @@
 /** A client for consuming over HTTP: event streams, long polls and acknowledgements for one queue on one node. */
 import assert from 'node:assert/strict';
 import { type IncomingMessage, request } from 'node:http';
-import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { eventually, waitFor } from '../../../support/wait-for.ts';
 import { ApiClient, type ApiResponse } from '../../management/support/api.ts';
@@ -101,9 +100,15 @@ export class EventStream {
 
   constructor(response: IncomingMessage) {
     this.response = response;
-    const lines = createInterface({ input: response });
-    lines.on('line', (line) => this.onLine(line));
-    lines.on('error', () => {}); // the connection was cut, and 'close' follows
+    // `node:readline` would also end a line at U+2028, which an event stream does not.
+    let rest = '';
+    response.setEncoding('utf8').on('data', (part: string) => {
+      const lines = part.split('\n');
+      lines[0] = rest + lines[0];
+      rest = lines.pop()!;
+      for (const line of lines) this.onLine(line);
+    });
+    response.on('error', () => {}); // the connection was cut, and 'close' follows
     response.on('close', () => {
       this.isClosed = true;
     });
