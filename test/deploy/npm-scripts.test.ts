@@ -36,6 +36,7 @@ function freshClone(): string {
     '.npmrc': original('.npmrc'),
     'deploy/tooling/setup.mjs': original('deploy/tooling/setup.mjs'),
     'deploy/tooling/build.mjs': build,
+    'bin/check-node.mjs': original('bin/check-node.mjs'),
     'bin/warren': server,
   })) {
     mkdirSync(dirname(join(clone, path)), { recursive: true });

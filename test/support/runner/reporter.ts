@@ -2,12 +2,8 @@
  * The reporter of node:test for run-files.ts. It prints failures and diagnostics, and after each file one line for
  * deploy/tooling/test.mjs: `file ended: {"passed":3,"failed":0,"skipped":0}`.
  */
-import { EventEmitter } from 'node:events';
 import type { TestEvent } from 'node:test/reporters';
 import { inspect } from 'node:util';
-
-/** Emits 'file' when the line of a file is written. */
-export const reports = new EventEmitter();
 
 export default async function* report(events: AsyncIterable<TestEvent>): AsyncGenerator<string> {
   let counts = { passed: 0, failed: 0, skipped: 0 };
@@ -28,7 +24,6 @@ export default async function* report(events: AsyncIterable<TestEvent>): AsyncGe
     if (data.nesting === 0) {
       yield `\nfile ended: ${JSON.stringify(counts)}\n`;
       counts = { passed: 0, failed: 0, skipped: 0 };
-      setImmediate(() => reports.emit('file'));
     }
   }
 }
