@@ -10,9 +10,9 @@ import { canBuffersGrow, growthPercentage, nextAllowance } from '../../node/host
 const MEBIBYTE = 1024 * 1024;
 const urlOf = (path: string) => JSON.stringify(new URL(`../../node/${path}.js`, import.meta.url).href);
 
-test('a small heap may grow by 24 MiB, and a large one uses the default of V8', () => {
-  const percentages = [0, 4, 16, 24, 48, 49].map((mebibytes) => growthPercentage(mebibytes * MEBIBYTE));
-  assert.deepEqual(percentages, [600, 600, 150, 100, 50, 0]);
+test('a small heap may grow by 24 MiB, a medium one may double, and a large one uses the default of V8', () => {
+  const percentages = [0, 4, 16, 24, 48, 49, 96, 97].map((mebibytes) => growthPercentage(mebibytes * MEBIBYTE));
+  assert.deepEqual(percentages, [600, 600, 150, 100, 50, 100, 100, 0]);
 });
 
 for (const [what, before, sinceLastMs, room, after] of [
