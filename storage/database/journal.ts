@@ -171,8 +171,14 @@ export class Journal {
   /** Returns the latest change of each key in a range, in ascending order, as views that are valid until `clear`. */
   changesIn({ from, until }: { readonly from: Buffer; readonly until: Buffer }): Change[] {
     const { bytes } = this.frames;
+    // All keys of the range share the beginning of its bounds. The last byte of that part rules out most other keys.
+    let shared = 0;
+    while (shared < from.length && from[shared] === until[shared]) shared++;
     const found = this.index.offsets.filter(
-      (at) => compareKey(bytes, at, from, 0, from.length) >= 0 && compareKey(bytes, at, until, 0, until.length) < 0,
+      (at) =>
+        (shared === 0 || bytes[at + CHANGE_HEAD_BYTES + shared - 1] === from[shared - 1]) &&
+        compareKey(bytes, at, from, 0, from.length) >= 0 &&
+        compareKey(bytes, at, until, 0, until.length) < 0,
     );
     found.sort((a, b) => compareKey(bytes, a, bytes, b + CHANGE_HEAD_BYTES, keyEnd(bytes, b)));
     return found.map((at) => this.changeAt(at));

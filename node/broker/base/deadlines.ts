@@ -48,6 +48,7 @@ export class DeadlineHeap implements Deadlines {
 
   set(item: DeadlineItem, atMonotonicMs: number): void {
     invariant(!Number.isNaN(atMonotonicMs), 'a deadline is a number');
+    if (item.deadlineIndex >= 0 && item.deadlineAtMs === atMonotonicMs) return;
     const before = this.nextAtMs;
     if (atMonotonicMs === Number.POSITIVE_INFINITY) this.remove(item);
     else this.place(item, atMonotonicMs);
