@@ -23,7 +23,8 @@ import { vhostDefaultSettings } from './settings/vhost-defaults.ts';
 const LONG_TEXT_MIN = 80;
 /** Values that the description and the default of a setting show, or that the introduction explains. */
 const OBVIOUS_VALUES =
-  /^(true or false$|a (non-empty )?string$|a port (from 0|\(5672)|a size in bytes|an integer from 1 to 2147483647$)/;
+  /^(true or false$|a (non-empty )?string(, or none)?$|a port (from 0|\(5672)|a size in bytes|an integer from (1 to 2147483647|0, or infinity)$|an http:\/\/ or https:\/\/ URL$|printable ASCII)/;
+const OTHER_WEBSOCKETS = /^web_(mqtt|stomp)\./;
 
 const coreSections: readonly PluginSettings[] = [
   { title: 'Listeners and client connections', declared: [networkSettings, httpSettings] },
@@ -94,19 +95,31 @@ export function configurationDoc(plugins: readonly PluginSettings[]): string {
       titleBySetting.set(setting, title);
     }
   }
-  let lastTitle = '';
   const keyByText = new Map<string, string>();
-  for (const [setting, title] of titleBySetting) {
-    if (title !== lastTitle) {
-      lines.push('', `## ${title}`, '', '| Setting | Description | Default |', '|---|---|---|');
+  const amqpRows = new Set([...titleBySetting.keys()].filter(({ key }) => key.startsWith('web_amqp.')).map(plainRowOf));
+  // The WebSocket ports of MQTT and STOMP have mostly the settings of that of AMQP 1.0. These share one row.
+  const isRepeated = (setting: Setting<unknown>): boolean =>
+    OTHER_WEBSOCKETS.test(setting.key) &&
+    amqpRows.has(plainRowOf(setting).replaceAll(/web_(mqtt|stomp)\./g, 'web_amqp.'));
+  for (const [title, entries] of Map.groupBy(titleBySetting, ([, title]) => title)) {
+    lines.push('', `## ${title}`, '', '| Setting | Description | Default |', '|---|---|---|');
+    const repeated: string[] = [];
+    for (const [setting] of entries) {
+      if (isRepeated(setting)) repeated.push(code(setting.key));
+      else lines.push(rowOf(setting, keyByText));
     }
-    lastTitle = title;
-    lines.push(rowOf(setting, keyByText));
+    if (repeated.length > 0)
+      lines.push(tableRow([repeated.join(', '), 'Like the keys of [`web_amqp`](#amqp-10).', 'the same defaults']));
   }
   lines.push('', withoutEffect);
   for (const [reason, keys] of ignoredKeysByReason(plugins))
     lines.push(tableRow([reason, [...keys].map(code).join(', ')]));
   return `${lines.join('\n')}\n`;
+}
+
+/** Returns a row that refers to no other one. */
+function plainRowOf(setting: Setting<unknown>): string {
+  return rowOf(setting, new Map());
 }
 
 /** @param keyByText the first setting with each long text. Later settings refer to it instead of repeating the text. */
