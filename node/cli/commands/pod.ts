@@ -5,7 +5,7 @@
  *   Kubernetes API -> departure -> Drain -> [StopApp -> Reset]
  *
  * Everything is done within --timeout, which must be shorter than the pod's terminationGracePeriodSeconds.
- * Source: docs/decisions/0022.
+ * Source: docs/operating/clustering.md, "Before a pod ends".
  */
 import { textField } from '../../admin/admin-codec.ts';
 import { SERVICE_ACCOUNT_DIR } from '../../config/settings/kubernetes.ts';
