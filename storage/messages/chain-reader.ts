@@ -93,6 +93,7 @@ export class ChainReader {
       if (this.isDone) return 'end';
       if (this.reader !== null) this.nextEntry(this.reader);
       else if (this.index < this.pairs.length) this.openRecord(this.pairs[this.index++]!);
+      else if (this.known + 1 >= this.until) this.isDone = true;
       else if (!this.isLastFetch) return 'fetch';
       else this.endOfChain();
     }
@@ -171,7 +172,7 @@ export class ChainReader {
   /** Fetches the next records. The callback is called from the event loop. */
   fetch(done: (error: Error | null) => void): void {
     if (this.nextKey === null) this.locate(done);
-    else this.db.read(this.slice(this.nextKey), (error, pairs, isEnd) => this.onFetched(error, pairs, isEnd, done));
+    else this.fetchFrom(this.nextKey, done);
   }
 
   /** Finds the record that contains `from`, which may begin before it. */
@@ -193,32 +194,28 @@ export class ChainReader {
     });
   }
 
-  private slice(from: Buffer): KeyRange {
-    return {
+  /** Fetches no record beyond `until`, except one that shows whether the messages before it are missing. */
+  private fetchFrom(from: Buffer, done: (error: Error | null) => void): void {
+    const { records } = this.chain;
+    const isBeyond = records.position(from) >= this.until;
+    const isBounded = !isBeyond && this.until <= this.last;
+    const range: KeyRange = {
       from,
-      until: this.chain.records.end(),
+      until: isBounded ? records.key(this.until) : records.end(),
       isReverse: false,
       isKeysOnly: false,
-      countMax: RECORDS_PER_FETCH,
+      countMax: isBeyond ? 1 : RECORDS_PER_FETCH,
       bytesMax: this.bytesMax,
     };
-  }
-
-  private onFetched(
-    error: Error | null,
-    pairs: readonly KeyValue[],
-    isEnd: boolean,
-    done: (error: Error | null) => void,
-  ): void {
-    if (error !== null) {
-      done(error);
-      return;
-    }
-    this.pairs = pairs;
-    this.index = 0;
-    this.isLastFetch = isEnd;
-    if (pairs.length > 0) this.nextKey = this.chain.records.key(this.chain.records.position(pairs.at(-1)!.key) + 1);
-    done(null);
+    this.db.read(range, (error, pairs, isEnd) => {
+      if (error !== null) return done(error);
+      this.pairs = pairs;
+      this.index = 0;
+      this.isLastFetch = isEnd && !isBounded;
+      if (isEnd && isBounded) this.nextKey = range.until;
+      else if (pairs.length > 0) this.nextKey = records.key(records.position(pairs.at(-1)!.key) + 1);
+      done(null);
+    });
   }
 }
 

@@ -220,7 +220,7 @@ async function gather(
   };
   const isLong = lane === null && bytesMax >= SLICE_BYTES;
   const slice = isLong ? LONG_SLICE : { ...SLICE, bytesMax: Math.min(bytesMax, SLICE_BYTES) };
-  await eachRecord(db, chain, [first, POSITION_MAX], slice, (pair) => {
+  await eachRecord(db, chain, [first, last], slice, (pair) => {
     if (!isSealed(pair.key, pair.value)) {
       skipped ??= damageOf(pair);
       return true;
@@ -232,7 +232,11 @@ async function gather(
       if (position <= known) continue;
       if (position > known + 1) skipTo(position - 1);
       known = position;
-      if (!chain.isLive(position)) continue;
+      if (!chain.isLive(position)) {
+        // A queue may read the same range again and again, so its limit includes the settled messages between the others.
+        if (lane !== null && bytes > 0) bytes += reader.entryEnd - reader.entryStart;
+        continue;
+      }
       if (bytes > bytesMax) {
         until = position - 1;
         return false;
@@ -246,7 +250,7 @@ async function gather(
       }
       found.push({ position, chain, entry, bodyBytes, tail: NO_PARTS });
     }
-    if (bytesMax >= SLICE_BYTES && bytes >= NEARLY_FULL * bytesMax) until = known;
+    if (bytes > (bytesMax >= SLICE_BYTES ? NEARLY_FULL * bytesMax : bytesMax)) until = Math.min(until, known);
     return known < until;
   });
   skipTo(until);

@@ -79,7 +79,6 @@ for (const how of ['flipped', 'lost'] as const) {
 
 // A follower must be able to fetch other messages. It may have the only intact copy of the damaged record.
 for (const { name, settled, first, last, read } of [
-  { name: 'a transient message before it', settled: null, first: 20, last: 20, read: [20] },
   { name: 'a transient message after it', settled: null, first: 26, last: 26, read: [26] },
   { name: 'a range in which its messages are settled', settled: [21, 25], first: 19, last: 26, read: [19, 20, 26] },
 ] as const) {
@@ -97,6 +96,16 @@ for (const { name, settled, first, last, read } of [
     assert.deepEqual(await positionsOf(disk, first, last), read);
   });
 }
+
+test('a damaged record beyond the requested range is not read', async () => {
+  const disk = await filled();
+  for (const at of range(20, 26)) disk.log.append(publish(at, at > 20));
+  await disk.written();
+  damage(disk, 4, 'flipped');
+  assert.deepEqual([await positionsOf(disk, 20, 20), disk.listener.damage.length], [[20], 0]);
+  disk.log.read(20, 21, 1e9, null);
+  await until(() => disk.listener.damage.length > 0, 'the damage is reported');
+});
 
 test('a truncation that needs a damaged record is written after that record was dropped', async () => {
   const disk = await filled();
