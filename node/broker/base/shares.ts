@@ -11,7 +11,7 @@
  */
 import { invariant, isChecking } from '../../../proto/base/invariant.ts';
 
-const RESERVE_SHARE = 1 / 8;
+export const RESERVE_SHARE = 1 / 8;
 
 export class Share {
   bytes = 0;

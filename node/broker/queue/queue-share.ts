@@ -7,7 +7,7 @@
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import { ENTRY_BYTES, type Limits } from '../base/limits.ts';
-import { type NodeShares, Share } from '../base/shares.ts';
+import { type NodeShares, RESERVE_SHARE, Share } from '../base/shares.ts';
 
 export const SHORT_RETRY_MS = 1000;
 
@@ -61,9 +61,15 @@ export class QueueShare extends Share {
     return count < this.context.limits.ownAsideMax;
   }
 
-  /** The opposite of `allows`, for a part of which the queue has only one. That part goes on while it is nearly empty. */
-  stops(count: number): boolean {
-    return !this.isNearlyEmpty(count) && !this.allows(count);
+  /**
+   * The opposite of `allows`, for a part of which the queue has only one. That part goes on while it is nearly empty, or
+   * within the reserve that the other parts had to leave. Other queues may have taken that room since.
+   * @param bytes the memory of the part, if `count` understates it
+   */
+  stops(count: number, bytes = count * ENTRY_BYTES): boolean {
+    const reserveBytes = ((this.bytes - bytes) * RESERVE_SHARE) / (1 - RESERVE_SHARE);
+    const isSmall = this.isNearlyEmpty(Math.min(count, (bytes - reserveBytes) / ENTRY_BYTES));
+    return !isSmall && !this.allows(count);
   }
 
   /** True if the node has more than all its holders may, as after it has taken over the queues of another one. */

@@ -156,6 +156,20 @@ test('the retries of an import stop only its own group', () => {
   assert.deepEqual([scene.got(), scene.answer('b1').got(), scene.answer('c1').got()], ['b1', 'c1', '']);
 });
 
+test('the retries of a long import stop only its own group, also after other queues have taken the free memory', () => {
+  const scene = new Scene({ ...FAIR, ...RETRY }, { limits: { sharedBytesMax: 400_000, ownAsideMax: 3 } });
+  scene.consume({ prefetch: 1 }).send(series('a', 5000));
+  for (let name = scene.got(); name !== ''; name = scene.answer(name, requeue).got());
+  const { shares } = scene.context;
+  shares.ofVhost('other').add(shares.roomBytes);
+  scene.send('a5000 b1 a5001 c1');
+  assert.deepEqual([scene.got(), scene.answer('b1').got(), scene.answer('c1').got()], ['b1', 'c1', '']);
+
+  scene.send(Array.from({ length: 600 }, (_, i) => `${String.fromCodePoint(0x4e00 + i)}1`).join(' '));
+  for (let name = scene.got(); name !== ''; name = scene.answer(name, requeue).got());
+  assert.ok(shares.roomBytes > -400_000 / 4, `groups that fail too have taken ${-shares.roomBytes} bytes more`);
+});
+
 test('a backlog of groups without consumers takes little of the memory, and is sorted for the first one', () => {
   const scene = new Scene(FAIR, { limits: { sharedBytesMax: 400_000, ownAsideMax: 5 } });
   scene.send(Array.from({ length: 600 }, (_, i) => `${String.fromCodePoint(0x4e00 + i)}1`).join(' '));

@@ -89,7 +89,7 @@ export class Sorter {
   /** While true, only returned messages are sorted. */
   get isAtLimit(): boolean {
     const positionCount = (this.sortedCount * POSITION_BYTES * POSITION_WEIGHT) / ENTRY_BYTES;
-    return this.contents.share.stops(this.table.byHash.size + positionCount);
+    return this.contents.share.stops(this.table.byHash.size + positionCount, this.memoryBytes);
   }
 
   /** True if the queue may sort messages that no consumer asks for yet. */
