@@ -39,6 +39,7 @@ const LASTING_FAULTS: Readonly<Record<string, (world: WaitWorld, node: SimNode) 
 export const WAIT_EVENTS = [
   'only a majority healed',
   ...LIMIT_NAMES.map((name) => `limit reached: ${name}`),
+  'order in a fair group',
   'memory alarm',
   'disk alarm',
   'write on a full disk',
@@ -49,6 +50,8 @@ interface Choices {
   readonly habit?: HabitName;
   /** False: the nodes have room for everything. Absent: true in four of five lives. */
   readonly isShort?: boolean;
+  /** Whether the groups of fair queues have one slot, and so an order. Absent: true in a third of the lives. */
+  readonly hasSingleSlots?: boolean;
   /** A limit that stays as in production. */
   readonly unshrunk?: LimitName;
 }
@@ -98,9 +101,13 @@ async function begin(seed: number, choices: Choices) {
   });
   const names = choices.habit === undefined && random.oneIn(3) ? [first, random.pick(light)] : [first];
   const wanted = names.flatMap((name) => (HABITS[name] as Habit).limits ?? []);
-  const sizes = isShort ? smallNode(random, wanted, main.fills === 'disk') : ROOMY;
+  const small = isShort ? smallNode(random, wanted, main.fills === 'disk') : ROOMY;
+  // Beside a second habit, even a few entries may exceed the bystander's share. It can rely only on what every queue may have.
+  const needed = names.length === 1 ? [] : names.map((name) => (HABITS[name] as Habit).bystanderCount ?? 1);
+  const sizes = { ...small, ownAsideMax: Math.max(small.ownAsideMax, ...needed) };
   const replicas = random.pick(main.replicas ?? (['quorum', 'mirrored', 'single'] as const));
   const world = new WaitWorld(seed, { ...sizes, ...(unshrunk && { [unshrunk]: ROOMY[unshrunk] }) }, replicas);
+  world.hasSingleSlots = choices.hasSingleSlots ?? new Random(seed, 61).oneIn(3);
   const nodes = ['a@h', 'b@h', 'c@h'].slice(0, nodeCount).map((name) => world.addNode(name));
   await repair(world, nodes);
   if (nodeCount === 3 && replicas !== 'single' && random.oneIn(2)) world.victim = random.pick(nodes);

@@ -5,6 +5,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Group } from '../../node/broker/queue/groups/group.ts';
+import { GroupTable } from '../../node/broker/queue/groups/group-table.ts';
 import { SimSocket } from './support/sim-socket.ts';
 import { waits } from './wait-scenario.ts';
 import { keptBytesOf } from './waits/kept-bytes.ts';
@@ -27,6 +29,13 @@ test('a node that stops reading from its clients is a standstill', async (t) => 
     relent.call(this);
   });
   await assert.rejects(waits(3, { habit: 'backlog', isShort: false }), /no drain.*jobs of backlog-1 are stuck or lost/);
+});
+
+test('a fair group with one slot keeps its order, and the ledger notices a second slot', async (t) => {
+  const live = () => waits(3, { habit: 'short-retries', isShort: true, hasSingleSlots: true });
+  assert.ok((await live()).counts.has('order in a fair group'));
+  t.mock.method(GroupTable.prototype, 'isBlocked', ({ takenCount }: Group) => takenCount > 1);
+  await assert.rejects(live(), /is delivered before job \d+ of its group is done/);
 });
 
 test('the memory of a node has each buffer once, and all of a buffer of which it keeps a part', () => {

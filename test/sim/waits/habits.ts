@@ -15,6 +15,8 @@ export interface Habit {
   readonly fills: 'disk' | 'memory' | null;
   /** The limits that it reaches. Its lives always shrink them. */
   readonly limits?: readonly LimitName[];
+  /** The deliveries or groups that a queue of the bystander needs at once. Absent: one. */
+  readonly bystanderCount?: number;
   /** Absent: 1 or 3. */
   readonly nodeCount?: number;
   /** Absent: any. */
@@ -284,6 +286,7 @@ export const HABITS = {
   'idle-groups': {
     fills: null,
     limits: ['sharedBytesMax', 'ownAsideMax'],
+    bystanderCount: 5,
     plan(world) {
       new Producer(world, world.addQueue('idle', FAIR), { ...MANY, keyOf: String });
       const queue = world.addQueue('retries', LONG_RETRIES, BYSTANDER);
@@ -316,6 +319,7 @@ export const HABITS = {
   batches: {
     fills: null,
     limits: ['sharedBytesMax'],
+    bystanderCount: 2,
     nodeCount: 1,
     plan(world) {
       const kept = world.addQueue('kept');

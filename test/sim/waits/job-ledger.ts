@@ -79,9 +79,9 @@ export function bodyOf({ id, bytes }: Pick<Job, 'id' | 'bytes'>): string {
 }
 
 const hasRate = ({ policy }: JobQueue): boolean => policy['delivery-rate-period'] === HOUR_MS;
+const hasSingleSlots = ({ policy }: JobQueue): boolean => policy['message-group-concurrency'] === 1;
 /** In a fair queue, a group with several slots has no order. */
-const hasOrder = ({ policy }: JobQueue): boolean =>
-  policy['message-group-order'] !== 'fair' || policy['message-group-concurrency'] === 1;
+const hasOrder = (queue: JobQueue): boolean => queue.policy['message-group-order'] !== 'fair' || hasSingleSlots(queue);
 const hasLongRetries = ({ policy }: JobQueue): boolean => policy['delayed-retry-min'] === HOUR_MS;
 
 export class JobLedger {
@@ -189,6 +189,13 @@ export class JobLedger {
       must(job.id > (ids.get(job.key) ?? -1) || !hasOrder(queue), `comes after job ${ids.get(job.key)}`);
       ids.set(job.key, job.id);
       this.checkStarvation(job);
+    }
+    if (hasSingleSlots(queue)) {
+      // This also holds for retries, for other consumers, and after a failover.
+      const group = [...queue.jobs].filter(({ sender, key }) => sender === job.sender && key === job.key);
+      const earlier = group.find(({ id, isConfirmed }) => id < job.id && isConfirmed);
+      must(earlier === undefined, `is delivered before job ${earlier?.id} of its group is done`);
+      if (group.length > 1) this.world.tally('order in a fair group');
     }
     if (hasRate(queue)) {
       queue.pausedKeys.add(job.key);

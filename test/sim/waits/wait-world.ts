@@ -28,6 +28,8 @@ export class WaitWorld extends BrokerWorld {
   /** The node whose fault lasts. No client uses it. */
   victim: SimNode | null = null;
   isDraining = false;
+  /** Gives the fair queues that are planned a concurrency of 1. */
+  hasSingleSlots = false;
   private readonly hosts = new Map<SimNode, SimHost>();
   private readonly drives = new Map<SimNode, SimDrive>();
   private readonly commands: Command[] = [putVhost({ name: BYSTANDER })];
@@ -81,12 +83,13 @@ export class WaitWorld extends BrokerWorld {
   addQueue(name: string, policy: JobQueue['policy'] = {}, vhost = '/'): JobQueue {
     const { replicas } = this;
     const stored = { quorum: { 'delivery-limit': -1 }, mirrored: { 'ha-mode': 'all' }, single: {} }[replicas];
+    const slots = this.hasSingleSlots && policy['message-group-order'] === 'fair' && { 'message-group-concurrency': 1 };
     const queue: JobQueue = {
       ...QUORUM,
       vhost,
       name: `${name}-${this.queues.length}`,
       type: replicas === 'quorum' ? 'quorum' : 'classic',
-      policy: { 'queue-leader-locator': 'client-local', ...stored, ...policy },
+      policy: { 'queue-leader-locator': 'client-local', ...stored, ...slots, ...policy },
       targets: [],
       workers: [],
       jobs: new Set(),
