@@ -25,6 +25,7 @@ const FEATURES = {
   job_search: { level: 21, description: 'A leader finds messages by their group and ids, also unacknowledged ones' },
   kept_link_names: { level: 21, description: 'The queue of a link keeps its name when the cluster is renamed' },
   rabbitmq_4_4: { level: 21, description: 'PBKDF2 passwords, initial offsets, behaviour 4.4, and switches as text' },
+  scheduled_messages: { level: 21, description: 'A queue holds a message until its x-opt-delivery-time' },
   sent_wills: { level: 21, description: 'An MQTT session stores that its will waits for a queue' },
   shared_limits: { level: 21, description: 'A shortage of memory or disk stops only the large holders' },
   stored_rests: { level: 21, description: 'A queue stores when each message group was served' },

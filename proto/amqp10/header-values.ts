@@ -7,6 +7,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { FieldTable, FieldValue } from '../amqp091/field-table.ts';
 import { numberOrDigits } from '../amqp091/field-table-codec.ts';
+import { DELIVERY_TIME_HEADER } from '../entry/message.ts';
 import { DEPTH_MAX, ValueReader } from './value-reader.ts';
 import { encodeValues } from './value-writer.ts';
 import { type Pair, stringOrSymbol, typed, type Value } from './values.ts';
@@ -68,8 +69,14 @@ export function headerValueOf(item: Value): FieldValue | null {
   }
 }
 
+/** Converts a delivery time. A timestamp becomes an integer, which keeps its milliseconds. */
+export function deliveryTimeHeaderOf(item: Value): FieldValue {
+  return messageHeaderOf(item?.type === 'timestamp' ? typed('long', item.value) : item, false);
+}
+
 export function headerValueOfEncoded(name: string, bytes: Buffer): FieldValue {
-  return messageHeaderOf(new ValueReader().reset(bytes).value(), name === KEY_HEADER);
+  const item = new ValueReader().reset(bytes).value();
+  return name === DELIVERY_TIME_HEADER ? deliveryTimeHeaderOf(item) : messageHeaderOf(item, name === KEY_HEADER);
 }
 
 /** Returns a table with this field, or an empty one if AMQP 0-9-1 cannot express it. */

@@ -14,10 +14,17 @@ import { ByteWriter } from '../base/bytes/byte-writer.ts';
 import { copyBytes } from '../base/bytes/copy-bytes.ts';
 import { equalsRange } from '../base/bytes/equals-range.ts';
 import { readU32BE } from '../base/bytes/integers.ts';
-import { ENCODED_TYPE, NO_KEYS } from '../entry/message.ts';
+import { DELIVERY_TIME_HEADER, ENCODED_TYPE, NO_KEYS } from '../entry/message.ts';
 import { DELIVERY_ANNOTATIONS, reservedKey } from './annotate.ts';
 import { Amqp10Error, decodeError } from './errors.ts';
-import { headerValueOf, KEY_HEADER, messageHeaderOf, SHORT_STRING_BYTES_MAX, urnOf } from './header-values.ts';
+import {
+  deliveryTimeHeaderOf,
+  headerValueOf,
+  KEY_HEADER,
+  messageHeaderOf,
+  SHORT_STRING_BYTES_MAX,
+  urnOf,
+} from './header-values.ts';
 import type { MessageLayout } from './message-layout.ts';
 import { enterMap } from './stored-sections.ts';
 import { type ValueReader, wrongCode } from './value-reader.ts';
@@ -57,6 +64,7 @@ const FIELD_CODES = [null, BINARY, TEXT, TEXT, TEXT, null, TEXT, TEXT, TIME, TIM
 const bytesOf = (text: string) => Buffer.from(text);
 const ENCODED_TYPE_BYTES = bytesOf(ENCODED_TYPE);
 const KEY_NAME = bytesOf(KEY_HEADER);
+const DELIVERY_TIME_NAME = bytesOf(DELIVERY_TIME_HEADER);
 const X_CC = bytesOf('x-cc');
 const X_BASIC_TYPE = bytesOf('x-basic-type');
 /** Up to 3.12, RabbitMQ has stored these properties of a message in a stream as annotations and application properties. */
@@ -286,7 +294,8 @@ export class PropertyConverter {
     const value = reader.value();
     if (!isKept) return;
     writeShort(out, bytes, nameStart, at);
-    writeFieldValue(out, messageHeaderOf(value, equalsRange(KEY_NAME, bytes, nameStart, at)));
+    if (equalsRange(DELIVERY_TIME_NAME, bytes, nameStart, at)) writeFieldValue(out, deliveryTimeHeaderOf(value));
+    else writeFieldValue(out, messageHeaderOf(value, equalsRange(KEY_NAME, bytes, nameStart, at)));
   }
 
   private writeNamed(name: string, value: Value): void {

@@ -46,6 +46,8 @@ export const ENCODED_TYPE = 'amqp-1.0';
 export const ENCODED_CONTENT_TYPE = 'message/vnd.rabbitmq.amqp';
 /** The header to which the message interceptor writes the time of arrival. */
 export const TIME_HEADER = 'timestamp_in_ms';
+/** The header or annotation before whose time a message is not delivered. */
+export const DELIVERY_TIME_HEADER = 'x-opt-delivery-time';
 /** The lowest id of an idempotent publisher. Ids have at most 48 bits. */
 export const IDEMPOTENT_ID_MIN = 2 ** 47;
 /** The 256 ids before them stand for the lanes in the bound of a replicated queue, see cluster/replication/bound.ts. */

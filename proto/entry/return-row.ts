@@ -2,7 +2,8 @@
  * What a log records about a message that has returned to its position: a row of four numbers. Operations, frames and
  * tables keep their rows one after the other in one list. Pure.
  *
- * A death is stored as a due time of 1 to 4 ms after 1970, which names its reason.
+ * A death is stored as a due time of 1 to 4 ms after 1970, which names its reason. A due time without a delivery belongs
+ * to a scheduled message.
  *
  * The rests of groups have rows in the same tables, above the positions of messages (rule stored-rests):
  *

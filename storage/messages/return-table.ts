@@ -2,6 +2,7 @@
  * The rows of one queue's live messages that have returned to their positions, and of its rests (see return-row). They are
  * grouped in pages of 64 positions, so that a row needs no object in memory and no key on disk. Pure.
  */
+import { DEATH_REASONS } from '../../proto/entry/queued-message.ts';
 import {
   REST_POSITION_MIN,
   RETURN_ROW_LENGTH,
@@ -127,15 +128,17 @@ export class ReturnTable {
   }
 }
 
-/** Returns the field `delayedBelow` of a RecoveredLane, if any of these rows has a due time. */
-export function delayedPart(pages: ReturnPages): { readonly delayedBelow?: number } {
-  for (const rows of pages.toReversed()) {
-    for (let at = rows.length - RETURN_ROW_LENGTH; at >= 0; at -= RETURN_ROW_LENGTH) {
-      const [position, , , dueAtMs] = returnRowAt(rows, at);
-      if (dueAtMs !== 0) return { delayedBelow: position + 1 };
+/** Returns the fields of a RecoveredLane that follow from the due times in these rows. */
+export function delayedPart(pages: ReturnPages): { readonly delayedBelow?: number; readonly dueSoon?: number[] } {
+  const dueSoon: number[] = [];
+  let delayedBelow = 0;
+  for (const rows of pages) {
+    for (let at = 0; at < rows.length; at += RETURN_ROW_LENGTH) {
+      if (rows[at + 1] === 0 && rows[at + 3]! > DEATH_REASONS.length) dueSoon.push(rows[at]!);
+      else if (rows[at + 3] !== 0) delayedBelow = rows[at]! + 1;
     }
   }
-  return {};
+  return { ...(delayedBelow > 0 && { delayedBelow }), ...(dueSoon.length > 0 && { dueSoon }) };
 }
 
 function isEqual(page: readonly number[] | undefined, rows: readonly number[], from: number, until: number): boolean {

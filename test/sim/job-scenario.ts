@@ -1,6 +1,6 @@
 /**
  * A life of work queues on three nodes. Workers fail at random while leaders are killed, beside the other faults.
- * `JobWorld` checks order, delivery counts and retries. At the end, each confirmed job was processed or has reached the
+ * Some jobs are scheduled. `JobWorld` checks order, delivery counts and retries. At the end, each confirmed job was processed or has reached the
  * dead-letter queue, and the queues are empty.
  */
 import assert from 'node:assert/strict';
@@ -12,15 +12,22 @@ import { message } from '../broker/support/messages.ts';
 import { policy } from '../cluster/builders.ts';
 import { Random } from '../fuzz/core/random.ts';
 import { deadPlan, declareMissing, fault, killLeader, repair } from './broker-scenario.ts';
-import { DELIVERY_LIMIT, type Job, JobWorld, RETRY_MAX_MS, RETRY_MIN_MS } from './support/job-world.ts';
+import { DELIVERY_LIMIT, type Job, JobWorld, RETRY_MAX_MS, RETRY_MIN_MS, UNORDERED } from './support/job-world.ts';
 import type { QueuePlan } from './support/ledger.ts';
 import { moveLeaders } from './support/sim-moves.ts';
+import { WALL_MS } from './support/sim-node.ts';
 import { SimWorker } from './support/sim-worker.ts';
 
 const STORM_MS = 5000;
-const QUEUES = ['classic', 'quorum'] as const;
+const ORDERED = ['classic', 'quorum'];
+const QUEUES = [...ORDERED, ...UNORDERED];
 const WORKERS_PER_QUEUE = 5;
 const KEYS_MAX = 12;
+const FAIR = [
+  ['x-message-group-by', 'header:key'],
+  ['x-message-group-order', 'fair'],
+  ['x-message-group-concurrency', 2],
+] as const;
 
 export async function jobs(seed: number): Promise<JobWorld> {
   const random = new Random(seed, 28);
@@ -33,7 +40,7 @@ export async function jobs(seed: number): Promise<JobWorld> {
   world.ledger.isCalm = seed % 2 === 1;
   const nodes = ['a@h', 'b@h', 'c@h'].map((name) => world.addNode(name));
   await repair(world, nodes);
-  world.plans.push(deadPlan(), ...QUEUES.map((type) => planOf(type, random)));
+  world.plans.push(deadPlan(), ...QUEUES.map((name) => planOf(name, random)));
   for (const plan of world.plans) world.setPolicy(plan);
   setKey(world, 0);
   await world.live(50);
@@ -46,13 +53,15 @@ export async function jobs(seed: number): Promise<JobWorld> {
   for (const queue of QUEUES) publish(world, random, queue, random.pick([3, KEYS_MAX]), untilMs);
   if (seed % 3 === 0) moveLeaders(world, new Random(seed, 26), untilMs);
   if (seed % 4 >= 2) changeKeys(world, new Random(seed, 30), 1, untilMs);
-  if (seed % 5 >= 3) changeGroups(world, new Random(seed, 31), untilMs);
+  if (seed % 5 >= 2) changeGroups(world, new Random(seed, 31), untilMs);
   while (world.nowMs < untilMs) {
     await world.live(100 + random.below(1500));
     if (random.oneIn(2)) killLeader(world, nodes);
     else fault(world, random, nodes, ['disk lost']); // it would lose the jobs of a queue with one replica
     if (world.network.delayMs > 1) world.timeErrorMs += 2 * world.network.delayMs;
+    world.wasClockSet ||= nodes.some(({ wallOffsetMs }) => wallOffsetMs !== 0);
   }
+  for (const node of nodes) node.wallOffsetMs = 0;
   await repair(world, nodes);
   const all = Array.from({ length: KEYS_MAX }, (_, i) => ({ key: `k${i}` }));
   for (const name of QUEUES)
@@ -68,7 +77,7 @@ function setKey(world: JobWorld, count: number): void {
     'message-group-order': count % 3 === 1 ? 'fair' : 'oldest',
     'message-group-concurrency': 1,
   };
-  const made = policy({ name: 'key', pattern: `^(${QUEUES.join('|')})$`, definition });
+  const made = policy({ name: 'key', pattern: `^(${ORDERED.join('|')})$`, definition });
   world.submit({ type: 'put-policy', policy: made, isOperator: true });
 }
 
@@ -81,16 +90,19 @@ function changeKeys(world: JobWorld, random: Random, count: number, untilMs: num
 /** None of these settings may change the order of a group, or lose a confirmed job. */
 function changeGroups(world: JobWorld, random: Random, untilMs: number): void {
   if (world.nowMs > untilMs) return;
-  const settings = random.pick([{}, { paused: true }, { rate: 2 }, { rate: 50 }, { 'max-length': 3 }]);
+  const name = random.pick([...ORDERED, 'fair']);
+  const slots = name === 'fair' ? [{ concurrency: 1 }, { concurrency: 4 }] : [];
+  const settings = random.pick([{}, { paused: true }, { rate: 2 }, { rate: 50 }, { 'max-length': 3 }, ...slots]);
   const groups = [{ key: `k${random.below(4)}`, ...settings }];
-  world.submit({ type: 'change-groups', vhost: '/', name: random.pick(QUEUES), groups, fields: GROUP_FIELDS });
+  world.submit({ type: 'change-groups', vhost: '/', name, groups, fields: GROUP_FIELDS });
   world.after(random.below(300), () => changeGroups(world, random, untilMs));
 }
 
-function planOf(type: (typeof QUEUES)[number], random: Random): QueuePlan {
+function planOf(name: string, random: Random): QueuePlan {
+  const type = name === 'classic' || (name !== 'quorum' && random.oneIn(2)) ? 'classic' : 'quorum';
   const isMirrored = type === 'classic' && !random.oneIn(4);
   return {
-    name: type,
+    name,
     type,
     policy: isMirrored ? { 'ha-mode': 'all', 'ha-sync-mode': 'automatic' } : null,
     arguments: [
@@ -101,6 +113,7 @@ function planOf(type: (typeof QUEUES)[number], random: Random): QueuePlan {
       ['x-delivery-limit', DELIVERY_LIMIT],
       ['x-dead-letter-exchange', ''],
       ['x-dead-letter-routing-key', 'dead'],
+      ...(name === 'fair' ? FAIR : []),
       ...(type === 'classic' ? [['x-max-priority', 1] as const] : []),
     ],
     isLossy: false,
@@ -125,8 +138,11 @@ function publish(world: JobWorld, random: Random, queue: string, keyCount: numbe
     const priority = queue === 'classic' ? random.below(2) : 0;
     const isPoison = random.oneIn(25);
     const body = String(world.jobs.length).padEnd(random.pick([0, 100, 2000]));
-    world.jobs.push({ queue, key, priority, isPoison, isConfirmed: false, isAccepted: false, isDead: false });
-    const content = message('', queue, { deliveryMode: 2, priority, headers: fieldTable({ key, twin: key }), body });
+    const dueMs = WALL_MS + Math.floor(world.nowMs) + random.below(random.pick([50, 3000, 8000]));
+    const time = random.oneIn(3) ? { dueMs } : null;
+    const headers = fieldTable({ key, twin: key, ...(time && { 'x-opt-delivery-time': dueMs }) });
+    world.jobs.push({ queue, key, priority, isPoison, ...time, isConfirmed: false, isAccepted: false, isDead: false });
+    const content = message('', queue, { deliveryMode: 2, priority, headers, body });
     const result = publisher.publish(route, content, token);
     if (result !== PublishResult.pending) onPublishDone(token, result === PublishResult.accepted);
   }

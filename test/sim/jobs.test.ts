@@ -6,7 +6,13 @@ import { chains } from './chain-scenario.ts';
 import { jobs } from './job-scenario.ts';
 import { keys } from './key-scenario.ts';
 
-const EVENTS = ['worker crashed', 'retry on time', 'retry kept by a new leader', 'poison job dead-lettered'];
+const EVENTS = [
+  'worker crashed',
+  'retry on time',
+  'retry kept by a new leader',
+  'poison job dead-lettered',
+  'scheduled job delivered',
+];
 
 test('keys stay in order, retries back off and no job is lost, while workers and leaders fail', async () => {
   const seen = new Set<string>();

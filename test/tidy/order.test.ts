@@ -30,7 +30,16 @@ const ORDERS = {
   ],
   'node/broker/queue/': [
     ...['registry.ts', 'local-queue.ts', 'unusable-queue.ts', 'inspection/', 'delivery/', 'lifecycle/', 'contents/'],
-    ...['deduplication/', 'dead-letters/', 'groups/', 'requeue/', 'publishes/', 'bound-planner.ts', 'consumers/'],
+    ...[
+      'deduplication/',
+      'dead-letters/',
+      'schedule/',
+      'groups/',
+      'requeue/',
+      'publishes/',
+      'bound-planner.ts',
+      'consumers/',
+    ],
     ...['contents-owner.ts', 'lanes/', 'context.ts', 'live-queue.ts', 'queue.ts', 'stream-types.ts', 'settings/'],
     ...['pager/', 'queue-share.ts', 'collections/'],
   ],

@@ -184,7 +184,7 @@ test('the page says why messages wait, and pauses and resumes the queue', async 
   await channel.consume('jobs', (message) => message && channel.nack(message));
   await open('#/queues/%2F/jobs');
   await page.getByText('4 messages wait for earlier messages with the same key').waitFor();
-  for (const text of ['Blocked by their group', 'Next retry']) await page.getByText(text).waitFor();
+  for (const text of ['Blocked by their group', 'Next due']) await page.getByText(text).waitFor();
   await button('Pause…').click();
   await button('Pause', dialog).click();
   await page.getByText('The queue is paused').waitFor();

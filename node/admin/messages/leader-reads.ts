@@ -17,9 +17,11 @@ import { QueueClient } from '../../broker/proxy/queue-client.ts';
 import type { LogRequest, LogSlice } from '../../broker/queue/contents-owner.ts';
 import type { BrowsedMessage, BrowseRequest, Place, Slice } from '../../broker/queue/inspection/browser.ts';
 import { type GroupOrder, isBlocked, listedGroups } from '../../broker/queue/inspection/group-figures.ts';
+import { SCHEDULED_LANE } from '../../broker/queue/lanes/ready-lanes.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import type { LocalQueue } from '../../broker/queue/local-queue.ts';
 import type { QueueReply, QueueReplySink, RemoveConditions } from '../../broker/queue/queue.ts';
+import { deliveryTimeOf } from '../../broker/queue/schedule/delivery-time.ts';
 import { ledQueueOf } from '../../broker/stored/internal-queues.ts';
 import { StreamClient } from '../../broker/stream/stream-client.ts';
 import { StreamLeader } from '../../broker/stream/stream-leader.ts';
@@ -337,7 +339,7 @@ async function destroy(queue: LocalQueue | StreamLeader, question: Destroying): 
   return { count: null, refusal: message, ...(kind === 'unavailable' && { kind }) };
 }
 
-/** Makes all delayed messages ready, and resolves when that is stored. */
+/** Makes all delayed retries ready, and resolves when that is stored. */
 async function retryDelayed(queue: LocalQueue): Promise<{ readonly count: number } | 'lost'> {
   const { lanes, requeuer } = queue.contents;
   let count = 0;
@@ -358,7 +360,7 @@ async function retryDelayed(queue: LocalQueue): Promise<{ readonly count: number
     }
   }
   if (queue.isDeleted) return 'lost';
-  count += queue.delayedCount;
+  count += queue.contents.delayed?.count ?? 0;
   requeuer.releaseAll();
   queue.wake();
   while (queue.contents.delayed?.isReleasing === true) await pause(RETRY_MS);
@@ -409,7 +411,8 @@ function peeked(
     id: idOf(item),
     isRedelivered,
     deliveryCount: item.deliveryCount,
-    dueAtMs: contents.requeuer.isDelayed(item) ? item.dueAtMs : null,
+    dueAtMs:
+      item.lane === SCHEDULED_LANE ? deliveryTimeOf(message) : contents.requeuer.isDelayed(item) ? item.dueAtMs : null,
     isBlocked: isBlocked(contents, item, message),
     isPersistent: item.isPersistent || message.isPersistent,
     arrivedAtMs: item.arrivedAtMs,

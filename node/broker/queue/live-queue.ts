@@ -18,7 +18,7 @@ export interface LiveQueue extends Queue {
   readonly readyCount: number;
   readonly unsettledCount: number;
   readonly consumerCount: number;
-  /** Messages that wait for their retry. Absent for a stream. */
+  /** Messages that wait for their retry or their delivery time. Absent for a stream. */
   readonly delayedCount?: number;
 
   /** Makes recovered messages ready and starts the deadlines. Called once, before any other call. */

@@ -128,11 +128,11 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
   }
 
   get readyCount(): number {
-    return this.contents.waitingCount - this.delayedCount;
+    return this.contents.lanes.count;
   }
 
   get delayedCount(): number {
-    return this.contents.delayed?.count ?? 0;
+    return this.contents.waitingCount - this.readyCount;
   }
 
   get unsettledCount(): number {
@@ -475,6 +475,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     if (this.released.isRequeuing) this.returnSome(RETURNS_PER_TURN_MAX);
     contents.reportShare();
     if (contents.delayed?.advance(contents.timeMs) === true) this.wake();
+    if (contents.schedule !== null) this.wakeIn(contents.schedule.advance());
     contents.groups?.beginTurn(this.unsettled, this.released.isRequeuing);
     this.waiters.serveGets();
     if (this.dispatch()) contents.eviction.offered();
@@ -493,6 +494,11 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     this.lastActiveMs = nowMs;
     this.timers.setDeadline(nowMs, contents.timeMs);
     checkAccounts(this);
+  }
+
+  private wakeIn(ms: number): void {
+    if (ms === 0) this.wake();
+    else this.timers.wakeAt(this.context.clock.monotonicMs() + ms);
   }
 
   private demand(isFree: boolean): Demand {

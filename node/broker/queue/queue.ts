@@ -292,8 +292,10 @@ export interface QueueStatus extends QueueCounts {
 
 /** Why messages wait although a consumer could take them. */
 export type WorkStatus = {
-  /** Messages that wait for their retry. They are neither ready nor unsettled. */
+  /** Messages that wait for their retry or their delivery time. They are neither ready nor unsettled. */
   readonly delayed: number;
+  /** Those that wait for their delivery time. Absent if there are none. */
+  readonly scheduled?: number;
   readonly delayedBytes: number;
   /** The earliest and the latest due time, in Unix milliseconds. */
   readonly nextDelayedAtMs: number | null;

@@ -6,6 +6,9 @@
  * - No later message of the group and priority was delivered before.
  * - The delivery count has not fallen, and a retry is not early. A new leader need only know the committed returns.
  * - The delivery count is within the limit.
+ * - A scheduled job is not early, and a second copy of it is marked as redelivered.
+ *
+ * The queues of `UNORDERED` have no order. In the fair one, no group runs more jobs than its concurrency allows.
  *
  * In calm lives, the workers see the same order, no two of them hold messages of one group, and no return counts twice.
  */
@@ -22,6 +25,7 @@ import type { SimConnection } from './sim-connection.ts';
 export const RETRY_MIN_MS = 40;
 export const RETRY_MAX_MS = 400;
 export const DELIVERY_LIMIT = 4;
+export const UNORDERED = ['fair', 'plain'];
 /** Largest error of the common message time on a node. */
 const TIME_ERROR_MS = 5;
 
@@ -31,6 +35,8 @@ export interface Job {
   readonly priority: number;
   /** Every worker fails on it. */
   readonly isPoison: boolean;
+  /** Its `x-opt-delivery-time`. */
+  readonly dueMs?: number;
   isConfirmed: boolean;
   isAccepted: boolean;
   isDead: boolean;
@@ -55,6 +61,7 @@ export class JobWorld extends BrokerWorld {
   readonly jobs: Job[] = [];
   /** A node that starts on a slow network takes over a time that is behind by up to this much (decision 0029). */
   timeErrorMs = TIME_ERROR_MS;
+  wasClockSet = false;
   private readonly watched = new WeakSet<object>();
   /** By queue: the highest epoch in which a leader has delivered. */
   private readonly epochs = new Map<string, number>();
@@ -63,6 +70,7 @@ export class JobWorld extends BrokerWorld {
   /** By queue and position. */
   private readonly returns = new Map<string, Return[]>();
   private readonly deliveryCounts = new Map<string, number>();
+  private readonly startedJobs = new Set<Job>();
   /** By queue and key. */
   private readonly holds = new Map<string, Hold>();
 
@@ -81,12 +89,14 @@ export class JobWorld extends BrokerWorld {
     for (const meters of Object.values(part.broker!.meters.queueTypes)) {
       meters.onDelivery = (queue, item) => {
         const leader = queue as LocalQueue;
-        if (leader.settings.groups !== null) this.check(() => this.onLeaderDelivery(leader, item));
+        const isPlain = leader.definition.name === 'plain';
+        if (isPlain || leader.settings.groups !== null) this.check(() => this.onLeaderDelivery(leader, item, part));
       };
     }
   }
 
-  private onLeaderDelivery(leader: LocalQueue, { position, message, deliveryCount }: QueuedMessage): void {
+  private onLeaderDelivery(leader: LocalQueue, item: QueuedMessage, part: BrokerPart): void {
+    const { position, message, deliveryCount } = item;
     if (!this.watched.has(leader)) this.watchReturns(leader);
     const job = this.jobOf(message!);
     const epoch = epochOf(leader);
@@ -100,7 +110,9 @@ export class JobWorld extends BrokerWorld {
       return;
     }
     this.epochs.set(job.queue, epoch);
-    this.checkOrder('leader', job, position);
+    if (job.dueMs !== undefined && !this.wasClockSet) this.checkScheduled(job, item, part.process.clock.wallMs(), what);
+    if (job.queue === 'fair') this.checkSlots(leader, job, what);
+    else if (job.queue !== 'plain') this.checkOrder('leader', job, position);
     assert.ok(deliveryCount <= DELIVERY_LIMIT, `${what} has passed the delivery limit`);
     assert.ok(before > 0 || deliveryCount === 0, `${what} was returned to another position`);
     for (const known of this.returns.get(`${job.queue} ${position}`) ?? []) {
@@ -112,6 +124,23 @@ export class JobWorld extends BrokerWorld {
       assert.ok(earlyMs <= this.timeErrorMs, `the retry of ${what} is ${earlyMs} ms early`);
       this.tally(isInherited ? 'retry kept by a new leader' : 'retry on time');
     }
+  }
+
+  private checkScheduled(job: Job, { isRedelivered }: QueuedMessage, wallMs: number, what: string): void {
+    assert.ok(wallMs >= job.dueMs!, `${what} is ${job.dueMs! - wallMs} ms before its delivery time`);
+    assert.ok(isRedelivered || !this.startedJobs.has(job), `${what} is a second delivery without its mark`);
+    this.startedJobs.add(job);
+    this.tally('scheduled job delivered');
+  }
+
+  private checkSlots({ unsettled, settings }: LocalQueue, { key }: Job, what: string): void {
+    const { own, concurrency } = settings.groups!;
+    const held = [...unsettled.all()].flatMap(({ items }) => [...items.values()]);
+    const others = held.filter(({ message }) => message !== null && this.jobOf(message).key === key);
+    assert.ok(
+      others.length < (own.get(key)?.concurrency ?? concurrency),
+      `${what} runs beside ${others.length} others`,
+    );
   }
 
   /** Records each requeue by a worker, and its commit. */
@@ -148,7 +177,7 @@ export class JobWorld extends BrokerWorld {
     const hold = { connection, job, sinceMs: this.nowMs, isOver: false };
     const other = this.holds.get(`${job.queue} ${job.key}`);
     this.holds.set(`${job.queue} ${job.key}`, hold);
-    if (!this.ledger.isCalm) return hold;
+    if (!this.ledger.isCalm || UNORDERED.includes(job.queue)) return hold;
     this.check(() => {
       this.checkOrder('worker', job, position);
       if (other === undefined || other.isOver || !other.connection.isOpen) return;

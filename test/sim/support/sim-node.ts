@@ -57,7 +57,7 @@ export interface DiskCopy {
 export type PartFactory = (process: Process) => readonly NodePart[];
 
 /** The time on the wall clocks when a world begins. */
-const WALL_MS = 1_700_000_000_000;
+export const WALL_MS = 1_700_000_000_000;
 
 export class SimNode {
   readonly name: string;

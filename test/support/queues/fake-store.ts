@@ -49,6 +49,9 @@ export class FakeLog implements QueueLog {
     this.disk = disk;
     this.listener = listener;
     const lanes = new Map<number, RecoveredLane>();
+    const dueSoon = [...disk.records.values()]
+      .filter((item) => item.dueAtMs > 0 && item.deliveryCount === 0)
+      .map((item) => item.position);
     for (const { lane, bodyBytes, position, isWithheld } of disk.records.values()) {
       const handedOutBelow = disk.handedOut.get(lane) ?? disk.nextPosition;
       const sum = lanes.get(lane) ?? { count: 0, bodyBytes: 0, delayedBelow: 0 };
@@ -59,6 +62,7 @@ export class FakeLog implements QueueLog {
         bodyBytes: sum.bodyBytes + bodyBytes,
         handedOutBelow,
         delayedBelow,
+        dueSoon,
       });
     }
     this.recovered = { nextPosition: disk.nextPosition, lastEpoch: 0, lanes: [...lanes.values()] };

@@ -9,6 +9,7 @@ import { unaffectedConsumers } from '../../vhosts/work-warnings.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 import { closeConnection } from '../fixes.ts';
 import { sessionOffline } from './explain-session.ts';
+import { retriesOf } from './explain-work.ts';
 import type { ConsumerState, QueueState } from './queue-state.ts';
 
 /** A warning is given when a delivery has reached this fraction of the consumer timeout. */
@@ -87,7 +88,7 @@ function noConsumers(queue: QueueState): Finding | null {
   const ready = numbers?.ready ?? 0;
   if (isSubscriptionQueue({ name })) return sessionOffline(ready);
   if (isPaused || (ready === 0 && numbers?.taken)) return note('no-consumers', 'The queue has no consumers.');
-  if (ready === 0 && numbers?.work?.delayed) {
+  if (ready === 0 && retriesOf(numbers?.work) > 0) {
     return warning('no-consumers', 'The queue has no consumers for its retries.', [], START_CONSUMER);
   }
   if (ready === 0) return note('no-consumers', 'The queue has no consumers and no messages to deliver.');

@@ -4,6 +4,7 @@
  */
 
 import { count, duration } from '../../../base/words.ts';
+import type { WorkStatus } from '../../../broker/queue/queue.ts';
 import { deliverableOf, SLOW_MS, shortestStallMs } from '../../objects/queue-condition.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 import { closeConnection, resume } from '../fixes.ts';
@@ -23,8 +24,12 @@ export function remedyOf({ numbers, isPaused }: QueueState): string {
   if (work?.heldBy === 'max-unacked') return 'Raise max-unacked';
   if (2 * (work?.blockedByPause ?? 0) > (numbers?.ready ?? 0)) return 'Resume its paused groups';
   if (2 * (work?.blockedByRate ?? 0) > (numbers?.ready ?? 0)) return 'Raise message-group-rate';
-  if (work === undefined || deliverableOf(numbers) >= work.delayed + work.blocked) return 'Add consumers';
-  return work.delayed >= work.blocked ? 'Find out why its messages fail' : 'Speed up its largest groups';
+  if (work === undefined || deliverableOf(numbers) >= retriesOf(work) + work.blocked) return 'Add consumers';
+  return retriesOf(work) >= work.blocked ? 'Find out why its messages fail' : 'Speed up its largest groups';
+}
+
+export function retriesOf(work: WorkStatus | undefined): number {
+  return (work?.delayed ?? 0) - (work?.scheduled ?? 0);
 }
 
 function paused({ vhost, name, isPaused, numbers, settings }: QueueState): Finding | null {
@@ -41,7 +46,7 @@ function paused({ vhost, name, isPaused, numbers, settings }: QueueState): Findi
 function setAside({ numbers }: QueueState): Finding | null {
   const work = numbers?.work;
   if (!work || (work.heldBy !== 'set-aside' && !work.asideLimit)) return null;
-  const { delayed, blocked } = work;
+  const [delayed, blocked] = [retriesOf(work), work.blocked];
   const evidence = [`${delayed} delayed, ${blocked} blocked`];
   const stop = 'No further message gets its first delivery';
   const culprit = work.asideLimit?.culprit;
@@ -160,11 +165,19 @@ function retries({ numbers, settings, wallMs }: QueueState): Finding | null {
   if (!numbers?.work?.delayed) return null;
   const { delayed, nextDelayedAtMs, lastDelayedAtMs } = numbers.work;
   const within = (atMs: number | null): string => duration(Math.max(0, (atMs ?? 0) - wallMs));
-  const text = `${count(delayed, 'message')} ${delayed === 1 ? 'waits' : 'wait'} for a retry; the next one is due in ${within(nextDelayedAtMs)}.`;
+  const retryCount = retriesOf(numbers.work);
+  const cause =
+    retryCount === delayed
+      ? 'a retry'
+      : retryCount === 0
+        ? 'a delivery time'
+        : `a delivery time, or a retry (${retryCount})`;
+  const text = `${count(delayed, 'message')} ${delayed === 1 ? 'waits' : 'wait'} for ${cause}; the next one is due in ${within(nextDelayedAtMs)}.`;
   const { deliveryLimit } = settings;
-  const evidence = [
-    ...(delayed > 1 ? [`the last one is due in ${within(lastDelayedAtMs)}`] : []),
+  const evidence = delayed > 1 ? [`the last one is due in ${within(lastDelayedAtMs)}`] : [];
+  if (retryCount === 0) return note('scheduled', text, evidence, 'Their publishers have set x-opt-delivery-time.');
+  evidence.push(
     deliveryLimit === null ? 'no delivery-limit ends the retries' : `the delivery limit is ${deliveryLimit}`,
-  ];
+  );
   return note('retry-waiting', text, evidence, 'Consumers have returned these messages. Their logs may say why.');
 }

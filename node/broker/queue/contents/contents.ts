@@ -1,10 +1,10 @@
 /**
- * The messages of a queue that this node leads, and the places where they wait: lanes, `Delayed` and `InTransit`. This
+ * The messages of a queue that this node leads, and the places where they wait: lanes, `Delayed`, `Schedule` and `InTransit`. This
  * class connects the parts, and removes messages. Its other duties have their own classes:
  *
  *   Intake        publishes
  *   Eviction      length limits and expiry
- *   Copies        returns to the tail, and reads for a backup
+ *   Copies        returns to the tail, due messages of the schedule, and reads for a backup
  *   DiskTraffic   the memory window, and the events of the log
  *
  * None of them knows consumers. When consumers must be served first, they call `dispatch` of their owner.
@@ -25,7 +25,7 @@ import { Groups, type GroupsOwner } from '../groups/groups.ts';
 import { ALL_RESTS_DELETED } from '../groups/rests.ts';
 import { FirstContents } from '../lanes/first-contents.ts';
 import { type ContentWaiter, InTransit } from '../lanes/in-transit.ts';
-import { ReadyLanes } from '../lanes/ready-lanes.ts';
+import { ReadyLanes, SCHEDULED_LANE } from '../lanes/ready-lanes.ts';
 import { Pager } from '../pager/pager.ts';
 import { QueueFlow } from '../publishes/flow.ts';
 import { ReadyAfterCommit } from '../publishes/ready-after-commit.ts';
@@ -34,6 +34,7 @@ import { QueueShare } from '../queue-share.ts';
 import { Delayed } from '../requeue/delayed.ts';
 import { WATCHED_COUNT } from '../requeue/loop-detector.ts';
 import { Requeuer, type RequeuerOwner } from '../requeue/requeuer.ts';
+import { Schedule } from '../schedule/schedule.ts';
 import { type EffectivePolicy, effectiveSettings, type QueueSettings } from '../settings/arguments.ts';
 import { canRefusePublishes } from '../settings/can-refuse.ts';
 import type { QueueTypeRules } from '../settings/type-rules.ts';
@@ -68,6 +69,7 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
   groups: Groups | null = null;
   deduplication: Deduplication | null = null;
   delayed: Delayed | null = null;
+  schedule: Schedule | null = null;
   backupWatches: BackupWatches | null = null;
   settings: QueueSettings;
   /** See `QueueTypeRules.countsReturns`. A field, because every delivery reads it. */
@@ -114,7 +116,8 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
     this.requeuer = new Requeuer(this, queue.id, context);
     if (lanes.length > 0) this.lanes.delayFirstRead(context.firstReads.plan(context.clock.monotonicMs()));
     for (const lane of lanes) {
-      this.lanes.recover(lane, nextPosition - 1);
+      if (lane.lane === SCHEDULED_LANE) this.openSchedule().recover(lane, nextPosition);
+      else this.lanes.recover(lane, nextPosition - 1);
       queue.counters.recovered += lane.count;
       this.persistent.add(lane.persistentCount ?? lane.count, lane.persistentBytes ?? lane.bodyBytes);
     }
@@ -133,17 +136,18 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
   /** Tells the node how much memory the queue keeps beside its contents. */
   reportShare(): void {
     const count = this.queue.unsettled.count + (this.delayed?.count ?? 0) + this.lanes.unloadedCount;
-    const otherBytes = (this.groups?.memoryBytes ?? 0) + (this.deduplication?.memoryBytes ?? 0);
+    const otherBytes =
+      (this.groups?.memoryBytes ?? 0) + (this.deduplication?.memoryBytes ?? 0) + (this.schedule?.indexBytes ?? 0);
     this.share.set(count * ENTRY_BYTES + this.pendingDeadLetters.heldCount * HELD_BYTES + otherBytes);
   }
 
   /** The number of messages that wait for a consumer or for their due time. Length limits apply to them. */
   get waitingCount(): number {
-    return this.lanes.count + (this.delayed?.count ?? 0);
+    return this.lanes.count + (this.delayed?.count ?? 0) + (this.schedule?.count ?? 0);
   }
 
   get waitingBytes(): number {
-    return this.lanes.bytes + (this.delayed?.bytes ?? 0);
+    return this.lanes.bytes + (this.delayed?.bytes ?? 0) + (this.schedule?.bytes ?? 0);
   }
 
   get nextPosition(): number {
@@ -244,6 +248,27 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
     this.delay(item);
   }
 
+  /** Creates the schedule at first use. */
+  openSchedule(): Schedule {
+    this.schedule ??= this.pager.manage(new Schedule(this, this.context));
+    this.lanes.laneOf(SCHEDULED_LANE).scheduled = this.schedule;
+    return this.schedule;
+  }
+
+  /** Makes a scheduled message ready, unless it has expired while it waited. Like a publish, it waits for the disk. */
+  onDue(item: QueuedMessage): boolean {
+    const { eviction, context } = this;
+    if (this.boundPlanner?.mayDeliver === false || context.store.unwrittenBytes > context.limits.unwrittenBytesMax)
+      return false;
+    const isDead = item.death !== null || eviction.isExpired(item);
+    if (isDead && !eviction.mayDie) return false;
+    this.schedule!.remove(item);
+    if (!isDead) this.copies.moveDue(item);
+    else if (item.death === null) eviction.evict(item, 'expired');
+    else this.die(item, item.death);
+    return true;
+  }
+
   /** Removes messages that are set aside, for an operator. */
   removeAside(items: readonly QueuedMessage[]): void {
     this.delayed?.removeAll(items);
@@ -308,7 +333,7 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
   }
 
   /**
-   * Removes the ready and delayed messages and the waiting dead letters, and returns their number. They leave the queue at
+   * Removes the ready, delayed and scheduled messages and the waiting dead letters, and returns their number. They leave the queue at
    * once. Those that are only on disk are mostly settled as a range, and the others over several turns.
    */
   purge(): number {
@@ -376,7 +401,7 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
     this.lanes.clear();
     this.pager.stop();
     this.share.set(0);
-    this.delayed = null;
+    this.delayed = this.schedule = null;
     this.endGroups();
     this.purged = null;
     this.persistent.add(-this.persistent.count, -this.persistent.bytes);

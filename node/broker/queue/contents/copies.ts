@@ -8,15 +8,16 @@ import type { QueueLog } from '../../../../storage/messages/message-store.ts';
 import type { ContentsOwner } from '../contents-owner.ts';
 import type { Deduplication } from '../deduplication/deduplication.ts';
 import { contentOf, type InTransit } from '../lanes/in-transit.ts';
+import { DUE_LANE, laneOf } from '../lanes/ready-lanes.ts';
 import { PendingCopies } from '../requeue/pending-copies.ts';
 import type { BackupWatches } from './backup-watches.ts';
-import type { Intake } from './intake.ts';
+import type { Intake, IntakeOwner } from './intake.ts';
 
-export interface CopiesOwner {
+export interface CopiesOwner extends Pick<IntakeOwner, 'settings' | 'groups' | 'timeMs'> {
   readonly inTransit: InTransit;
   readonly intake: Intake;
   readonly log: QueueLog;
-  readonly eviction: { onDueTime(): void };
+  readonly eviction: { onDueTime(): void; expiryOf(item: QueuedMessage): number };
   readonly deduplication: Deduplication | null;
   readonly backupWatches: BackupWatches | null;
   finishMoved(item: QueuedMessage): void;
@@ -56,21 +57,52 @@ export class Copies {
     }
   }
 
-  /** Appends a copy and settles the original. A crash keeps at least one of them. */
+  /**
+   * Lets a scheduled message arrive now. It overtakes all priorities, as in RabbitMQ. In a queue with groups it follows the
+   * messages of its group instead, because it must not take the turns of other groups.
+   */
+  moveDue(item: QueuedMessage): void {
+    const { eviction, groups, settings, timeMs } = this.contents;
+    const message = item.message!;
+    const lane = groups === null ? DUE_LANE : laneOf(message.priority, settings);
+    const copy = this.copyOf(item, message, lane, timeMs, eviction.expiryOf(item));
+    groups?.onAdded(copy.position, message);
+    this.replace(item, copy);
+  }
+
   private requeueAtTail(item: QueuedMessage, message: Message): void {
-    const { backupWatches, deduplication, eviction, intake, log } = this.contents;
-    backupWatches?.keep(item, message, true);
-    const { lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs } = item;
+    const lane = item.lane === DUE_LANE ? laneOf(message.priority, this.contents.settings) : item.lane;
+    const copy = this.copyOf(item, message, lane, item.arrivedAtMs, item.expiresAtMs);
+    copy.isRedelivered = true;
+    this.replace(item, copy);
+  }
+
+  private copyOf(
+    item: QueuedMessage,
+    message: Message,
+    lane: number,
+    arrivedAtMs: number,
+    expiresAtMs: number,
+  ): QueuedMessage {
+    const { intake } = this.contents;
+    const { isPersistent, bodyBytes } = item;
     const position = intake.assignPosition(bodyBytes, isPersistent);
     const { epoch } = intake;
     const copy = new QueuedMessage(epoch, position, message, lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs);
     copy.deliveryCount = item.deliveryCount;
     copy.failedCount = item.failedCount;
-    copy.isRedelivered = true;
+    copy.isRedelivered = item.isRedelivered;
     copy.isRepeated = item.isRepeated;
     copy.dueAtMs = item.dueAtMs;
+    return copy;
+  }
+
+  /** Appends a copy and settles the original. A crash keeps at least one of them. */
+  private replace(item: QueuedMessage, copy: QueuedMessage): void {
+    const { backupWatches, deduplication, eviction, intake, log } = this.contents;
+    backupWatches?.keep(item, copy.message!, true);
     deduplication?.onLeft(item);
-    deduplication?.onAdded(copy, message);
+    deduplication?.onAdded(copy, copy.message!);
     intake.append(copy);
     if (copy.dueAtMs !== 0) {
       log.requeue(copy);

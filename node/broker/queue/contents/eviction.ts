@@ -6,6 +6,7 @@
  * waiting consumer. `Contents.die` then drops or dead-letters the message.
  * Eviction pauses while too many dead letters are in flight. A delayed message
  * counts towards the limits, but is neither dropped nor expired before it is due.
+ * A scheduled one is dropped only if no message is ready.
  *
  * A message gets its deadline when it arrives. If the queue gets a shorter TTL
  * later, that TTL counts from then on. Stored messages are not rewritten.
@@ -17,7 +18,7 @@ import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
 import type { ContentsOwner } from '../contents-owner.ts';
 import type { DeadLetters } from '../context.ts';
 import type { ReadyLane } from '../lanes/ready-lane.ts';
-import type { ReadyLanes } from '../lanes/ready-lanes.ts';
+import { type ReadyLanes, SCHEDULED_LANE } from '../lanes/ready-lanes.ts';
 import type { DuplicatePublishes } from '../publishes/duplicate-publishes.ts';
 import { PublishOutcome } from '../queue.ts';
 import { deadLettersRefused, type EffectivePolicy, type QueueSettings } from '../settings/arguments.ts';
@@ -93,7 +94,7 @@ export class Eviction {
   }
 
   /** Returns the `MessageTime` at which a message expires, or 0 for never. */
-  private expiryOf({ arrivedAtMs, expiresAtMs }: QueuedMessage): number {
+  expiryOf({ arrivedAtMs, expiresAtMs }: QueuedMessage): number {
     if (this.ttlMs === null) return expiresAtMs;
     const byQueueMs = Math.max(arrivedAtMs, this.ttlSinceMs ?? 0) + this.ttlMs;
     return expiresAtMs === 0 ? byQueueMs : Math.min(expiresAtMs, byQueueMs);
@@ -115,14 +116,12 @@ export class Eviction {
 
   configureLimits(settings: QueueSettings): void {
     this.limits.configure(this.size === 'exact' ? settings : { ...settings, maxBytes: null });
-    if (this.size !== 'rough' || settings.maxBytes === null) return;
+    if (this.size !== 'rough' || (settings.maxBytes === null && this.contents.schedule === null)) return;
     this.size = 'counting';
     this.contents.log.recovered.countSurplus!((surplus) => {
       for (const { lane, isPersistent, surplusBytes: bytes } of surplus) {
-        this.lanes
-          .all()
-          .find((one) => one.lane === lane)
-          ?.arrivals.removeSurplus(bytes, isPersistent ? bytes : 0);
+        const arrivals = this.lanes.all().find((one) => one.lane === lane)?.arrivals;
+        (lane === SCHEDULED_LANE ? this.contents.schedule : arrivals)?.removeSurplus(bytes, isPersistent ? bytes : 0);
       }
       this.size = 'exact';
       this.configureLimits(this.contents.settings);
@@ -227,16 +226,22 @@ export class Eviction {
   private dropOverLimits(): void {
     if (this.isEnforcing) return;
     this.isEnforcing = true;
-    const { groups } = this.contents;
+    const { groups, schedule } = this.contents;
     for (let count = 0; this.isOverLimits(); count++) {
       const lane = this.lanes.lowest();
-      if (lane === null || lane.peek() === null || !this.mayDie) break;
+      const item = lane === null ? (schedule?.peek(Number.POSITIVE_INFINITY) ?? null) : lane.peek();
+      if (item === null || !this.mayDie) break;
       if (count === DEATHS_PER_TURN_MAX) {
         this.queue.wake();
         break;
       }
-      if (lane.peek()!.position === groups?.backlog.uncommittedPosition) break; // a consumer waits for it
-      if (this.isDelayed(lane.peek()!)) {
+      if (lane === null) {
+        schedule!.remove(item);
+        this.evict(item, 'maxlen');
+        continue;
+      }
+      if (item.position === groups?.backlog.uncommittedPosition) break; // a consumer waits for it
+      if (this.isDelayed(item)) {
         if (this.isStuck(lane)) break;
         this.contents.delayAgain(lane.shift());
         continue;

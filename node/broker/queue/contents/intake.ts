@@ -11,19 +11,21 @@ import { QueuedMessage, StoreState } from '../../../../proto/entry/queued-messag
 import type { LogPositions, QueueLog } from '../../../../storage/messages/message-store.ts';
 import type { BoundPlanner } from '../bound-planner.ts';
 import type { ContentsOwner } from '../contents-owner.ts';
-import type { DeadLetters, QueueContext } from '../context.ts';
+import type { QueueContext } from '../context.ts';
 import { inheritCount } from '../dead-letters/carried-count.ts';
 import type { PendingDeadLetters } from '../dead-letters/pending-dead-letters.ts';
 import type { Deduplication } from '../deduplication/deduplication.ts';
-import { laneOf, type ReadyLanes } from '../lanes/ready-lanes.ts';
+import { laneOf, type ReadyLanes, SCHEDULED_LANE } from '../lanes/ready-lanes.ts';
 import { DuplicatePublishes } from '../publishes/duplicate-publishes.ts';
 import type { QueueFlow } from '../publishes/flow.ts';
 import { PendingConfirms } from '../publishes/pending-confirms.ts';
 import type { ReadyAfterCommit } from '../publishes/ready-after-commit.ts';
 import { PublishOutcome, type PublishSink } from '../queue.ts';
+import { deliveryTimeOf } from '../schedule/delivery-time.ts';
 import type { QueueSettings } from '../settings/arguments.ts';
 import { canRefusePublishes } from '../settings/can-refuse.ts';
 import type { QueueTypeRules } from '../settings/type-rules.ts';
+import { isExemptFromWork } from '../settings/work-settings.ts';
 import type { LengthLimits } from './length-limits.ts';
 
 /** The persistent messages of a queue, wherever they wait. */
@@ -59,6 +61,7 @@ export interface IntakeOwner {
     enforceLimits(): void;
   };
   readonly persistent: PersistentSum;
+  openSchedule(): { add(item: QueuedMessage): void };
 }
 
 export class Intake {
@@ -66,7 +69,7 @@ export class Intake {
   readonly epoch: number;
   private readonly contents: IntakeOwner;
   private readonly queue: ContentsOwner;
-  private readonly deadLetters: DeadLetters;
+  private readonly context: QueueContext;
   private readonly isStoring: boolean;
   /** Assigns the positions in a replicated queue. If null, this class assigns them. */
   private readonly positions: LogPositions | null;
@@ -74,11 +77,11 @@ export class Intake {
   /** Null until the first idempotent publish. */
   private knownDuplicates: DuplicatePublishes | null = null;
 
-  constructor(contents: IntakeOwner, queue: ContentsOwner, { deadLetters, positions }: QueueContext) {
+  constructor(contents: IntakeOwner, queue: ContentsOwner, context: QueueContext) {
     this.contents = contents;
     this.queue = queue;
-    this.deadLetters = deadLetters;
-    this.positions = positions;
+    this.context = context;
+    this.positions = context.positions;
     this.epoch = queue.definition.epoch;
     this.isStoring = queue.definition.isDurable;
     this.ownNext = contents.log.recovered.nextPosition;
@@ -131,7 +134,7 @@ export class Intake {
     }
     if (message.isIdempotent) this.duplicates.add(message);
 
-    const lane = message.priority < 0 ? 0 : laneOf(message.priority, contents.settings);
+    const lane = this.isScheduled(message) ? SCHEDULED_LANE : laneOf(message.priority, contents.settings);
     const isPersistent = this.isStoring && (message.isPersistent || contents.typeRules.persistsAll);
     const isMortal = message.expirationMs >= 0 || messageTtlMs !== null;
     const expiresAtMs = isMortal ? eviction.deadlineOf(message.expirationMs, messageTtlMs) : 0;
@@ -141,7 +144,7 @@ export class Intake {
     const item = new QueuedMessage(epoch, position, message, lane, isPersistent, bodyBytes, timeMs, expiresAtMs);
     if (message.isRepeated) item.isRepeated = item.isRedelivered = true;
     deduplication?.onAdded(item, message);
-    groups?.onAdded(position, message);
+    if (lane !== SCHEDULED_LANE) groups?.onAdded(position, message);
     if (message.deaths > 0 && contents.countsReturns) inheritCount(item, message, contents.settings);
     const isDeferred = this.append(item);
     if (isPersistent) {
@@ -157,18 +160,25 @@ export class Intake {
     return PublishOutcome.pending;
   }
 
+  private isScheduled(message: Message): boolean {
+    const dueMs = deliveryTimeOf(message);
+    if (dueMs === 0 || dueMs <= this.context.clock.wallMs()) return false;
+    return !isExemptFromWork(this.queue.definition) && this.context.cluster.hasFeature('scheduled_messages');
+  }
+
   /**
    * Pauses a publisher. The publisher of dead letters is not paused if the only reason is that too many dead letters
    * are in flight, because that could deadlock.
    */
   private pausePublisher(sink: PublishSink): void {
-    if (!this.contents.flow.isPausedForDeadLetters || !this.deadLetters.isOwn(sink))
+    if (!this.contents.flow.isPausedForDeadLetters || !this.context.deadLetters.isOwn(sink))
       this.contents.flow.pausePublisher(this.queue, sink);
   }
 
   /** Appends a message to its lane and to the log. Returns true if a replicated log needs no commit for it. */
   append(item: QueuedMessage): boolean {
-    if (this.contents.readyAfterCommit === null || this.mayHandOut(item)) {
+    if (item.lane === SCHEDULED_LANE) this.contents.openSchedule().add(item);
+    else if (this.contents.readyAfterCommit === null || this.mayHandOut(item)) {
       this.contents.lanes.push(item);
       if (!item.isPersistent && this.positions?.deferTransient(item) === true) return true;
     } else this.contents.readyAfterCommit.push(item);

@@ -75,7 +75,7 @@ class Tally implements LaneTotals {
 }
 
 function recount({ contents, unsettled, scheduler }: AccountedQueue, count: number): void {
-  const { lanes, delayed: aside, inTransit, readyAfterCommit } = contents;
+  const { lanes, delayed: aside, schedule, inTransit, readyAfterCommit } = contents;
   const { onDisk } = inTransit;
   const onDiskCount = lanes.all().reduce((sum, lane) => sum + lane.onDisk.count, onDisk.count);
   if (count - onDiskCount + scheduler.count > RECOUNTED_MAX) return;
@@ -114,6 +114,7 @@ function recount({ contents, unsettled, scheduler }: AccountedQueue, count: numb
   invariant(held.equals(unsettled), 'the sums of the unsettled messages are exact');
 
   if (aside !== null) recountList(aside);
+  if (schedule !== null) recountList(schedule, schedule.onDisk);
   recountList(inTransit, onDisk);
   if (readyAfterCommit !== null) {
     const { bytes, memoryBytes } = new Tally().add(readyAfterCommit.values(), all);

@@ -2,6 +2,8 @@
  * Figures about the messages of a queue that only some readers need, and that are therefore not part of its status.
  * Their cost does not depend on the number of waiting messages. Cold path.
  */
+import type { ReadyLane } from '../lanes/ready-lane.ts';
+import { DUE_LANE } from '../lanes/ready-lanes.ts';
 import type { QueueParts } from './queue-status.ts';
 
 /**
@@ -39,17 +41,21 @@ export function takenStatus({ unsettled }: QueueParts, nowMs: number): TakenStat
   return count === 0 ? null : { count, oldestMs: Math.round(nowMs - sinceMs) };
 }
 
-/** Counts the ready messages that are back at their former positions. */
+/** Counts the ready messages that are back at their former positions, or were scheduled. */
 export function returnedCount({ contents }: QueueParts): number {
-  return contents.lanes.all().reduce((sum, { requeued }) => sum + requeued.count, 0);
+  return contents.lanes.all().reduce((sum, lane) => sum + returnedIn(lane), 0);
+}
+
+function returnedIn({ lane, count, requeued }: ReadyLane): number {
+  return lane === DUE_LANE ? count : requeued.count;
 }
 
 /** Counts the other ready messages of each priority that has some, as RabbitMQ 4.3 does. */
 export function countsByPriority({ contents: { lanes } }: QueueParts): Readonly<Record<string, number>> {
   const counts: Record<string, number> = {};
-  for (const { lane, count, requeued } of lanes.all()) {
-    const others = count - requeued.count;
-    if (others > 0) counts[lanes.rankOf(lane)] = others;
+  for (const lane of lanes.all()) {
+    const others = lane.count - returnedIn(lane);
+    if (others > 0) counts[lanes.rankOf(lane.lane)] = others;
   }
   return counts;
 }

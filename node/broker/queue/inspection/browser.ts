@@ -1,5 +1,5 @@
 /**
- * Reads the ready and delayed messages of a queue without delivering them, and removes
+ * Reads the ready, delayed and scheduled messages of a queue without delivering them, and removes
  * chosen ones from the middle of the queue. Operators use it to peek, copy, move and delete.
  * A backup reads the log through it instead.
  *
@@ -92,7 +92,7 @@ export class Browser {
   }
 
   private mayHave(lane: ReadyLane): boolean {
-    return !lane.isEmpty || (this.contents.delayed?.count ?? 0) > 0;
+    return !lane.isEmpty || (lane.scheduled?.count ?? 0) + (this.contents.delayed?.count ?? 0) > 0;
   }
 
   /** Like `ReadyLane.list`, but includes the lane's messages that are set aside. */
@@ -117,7 +117,12 @@ export class Browser {
     const range = lane.firstRangeOnDisk(from, items);
     if (range === null || range.from >= request.until || items.some(({ position }) => position < range.from)) {
       this.complete(request, lane, items, new Map(), range?.from ?? request.until);
-    } else this.read(lane, range, request.countMax, (read, next) => this.onRead(request, lane, from, read, next));
+      return;
+    }
+    this.read(lane, range, request.countMax, (read, next) => {
+      lane.listed?.onRead(range.from, read, next);
+      this.onRead(request, lane, from, read, next);
+    });
   }
 
   /**
@@ -125,9 +130,8 @@ export class Browser {
    * ones, and the lane may have changed.
    */
   private onRead(request: BrowseRequest, lane: ReadyLane, from: number, read: QueuedMessage[], until: number): void {
-    for (const item of read) lane.passed?.load(item);
     const inGap = read.filter(({ position }) => lane.arrivals.gap.has(position));
-    const knownUntil = Math.min(until, lane.passed?.firstOnDisk(from) ?? until);
+    const knownUntil = Math.min(until, lane.listed?.firstOnDisk(from) ?? until);
     const items = [...this.list(request, lane, from), ...inGap].sort(byPosition);
     this.complete(request, lane, items, new Map(read.map((item) => [item.position, item.message])), knownUntil);
   }

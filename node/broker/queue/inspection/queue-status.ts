@@ -73,23 +73,26 @@ function workOf(
   wallMs: number,
 ): WorkStatus | null {
   const toUnixMs = wallMs - messageTimeMs;
-  const { settings, share, delayed, groups, eviction } = contents;
-  if (settings.retry === null && delayed === null && groups === null && throttle === null) return null;
+  const { settings, share, delayed, schedule, groups, eviction } = contents;
+  if ((settings.retry ?? delayed ?? schedule ?? groups ?? throttle) === null) return null;
   const heldBy = groups?.isRegrouping === true ? 'regrouping' : eviction.isStoppedBySetAside ? 'set-aside' : null;
   const ofGroups = groups && groupStatus(groups, unsettled);
   const hasReady = contents.lanes.count > (ofGroups?.blocked ?? 0);
   const asideLimit = delayed?.isFull === true || groups?.backlog.sorter.isAtLimit === true ? share.limitStatus() : null;
   const room = heldBy !== null ? 0 : (throttle?.room ?? Number.POSITIVE_INFINITY);
   const span = delayed?.span ?? null;
+  const firstMs = Math.min((span?.firstMs ?? Infinity) + toUnixMs, schedule?.firstMs ?? Infinity);
+  const lastMs = Math.max(span === null ? 0 : span.lastMs + toUnixMs, schedule?.latestMs ?? 0);
   return {
     ...NO_WORK,
-    delayed: delayed?.count ?? 0,
-    delayedBytes: delayed?.bytes ?? 0,
-    nextDelayedAtMs: span && span.firstMs + toUnixMs,
-    lastDelayedAtMs: span && span.lastMs + toUnixMs,
+    delayed: contents.waitingCount - contents.lanes.count,
+    delayedBytes: contents.waitingBytes - contents.lanes.bytes,
+    nextDelayedAtMs: firstMs === Infinity ? null : firstMs,
+    lastDelayedAtMs: firstMs === Infinity ? null : lastMs,
+    ...(schedule?.count && { scheduled: schedule.count }),
     ...ofGroups,
     ...(groups && { smallGroupWaitMs: groups.backlog.smallWaits.at(messageTimeMs) }),
-    queued: Math.max(ofGroups?.queued ?? 0, contents.waitingCount - (delayed?.count ?? 0) - room),
+    queued: Math.max(ofGroups?.queued ?? 0, contents.lanes.count - room),
     ...(asideLimit && { asideLimit }),
     heldBy: throttle?.heldBy(hasReady) ?? heldBy ?? (hasReady && crashSuspects?.isHolding === true ? 'crashes' : null),
   };

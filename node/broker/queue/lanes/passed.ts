@@ -4,13 +4,12 @@
  * This class does not know the groups: its `index` says which contents are needed. Without an index, the messages leave in
  * order of position.
  */
-import { PositionSet } from '../../../../proto/base/collections/position-set.ts';
 import { invariant } from '../../../../proto/base/invariant.ts';
 import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
 import { READ_COUNT_MAX, type Read } from '../pager/lane-reads.ts';
-import { SparseList } from '../pager/paged-list.ts';
 import type { FirstContents } from './first-contents.ts';
 import { type LaneTotals, tally } from './lane-totals.ts';
+import { PositionList } from './position-list.ts';
 
 const READ_COUNT_MIN = 48;
 /** Messages per read for the oldest one, which expiry and length limits need. */
@@ -37,9 +36,8 @@ export function isReturned({ deliveryCount, deliveredAtMs }: QueuedMessage): boo
   return deliveryCount > 0 || deliveredAtMs !== 0;
 }
 
-export class Passed extends SparseList {
+export class Passed extends PositionList {
   index: PassedIndex | null = null;
-  readonly positions = new PositionSet();
   /** The arrival of the oldest message, or of the one that was oldest before it. */
   arrivedAtMs = 0;
   private readonly owner: PassedOwner;
@@ -50,22 +48,6 @@ export class Passed extends SparseList {
     this.owner = owner;
   }
 
-  /** Infinity if there is no message. */
-  get first(): number {
-    return this.count === 0 ? Number.POSITIVE_INFINITY : this.positions.first(0);
-  }
-
-  /** -1 if there is no message. */
-  get last(): number {
-    return this.count === 0 ? -1 : this.positions.last(this.positions.rangeCount - 1);
-  }
-
-  /** Returns a message if it has its content. */
-  get(position: number): QueuedMessage | null {
-    const item = this.find(position);
-    return item?.message ? item : null;
-  }
-
   hasReturned(position: number): boolean {
     const item = this.find(position);
     return item !== null && isReturned(item);
@@ -74,7 +56,6 @@ export class Passed extends SparseList {
   /** Adds a message that has its content. The index must know it already. */
   override add(item: QueuedMessage): void {
     if (item.position < this.first) this.arrivedAtMs = item.arrivedAtMs;
-    this.positions.add(item.position, item.position);
     tally(this.owner.totals, item, 1);
     super.add(item);
     // A large import must not push out the next messages of the other groups.
@@ -82,7 +63,6 @@ export class Passed extends SparseList {
   }
 
   override remove(item: QueuedMessage): void {
-    this.positions.remove(item.position, item.position);
     tally(this.owner.totals, item, -1);
     super.remove(item);
   }
@@ -90,7 +70,6 @@ export class Passed extends SparseList {
   override takeAll(): QueuedMessage[] {
     this.owner.totals.count -= this.count;
     this.owner.totals.bytes -= this.bytes;
-    this.positions.clear();
     return super.takeAll();
   }
 
@@ -100,10 +79,6 @@ export class Passed extends SparseList {
   }
 
   // Memory
-
-  protected hasPosition(position: number): boolean {
-    return this.positions.has(position);
-  }
 
   /** The log may lack the flags of a returned message. Of the next messages, the size and the deadline are needed. */
   protected keepsObject(item: QueuedMessage): boolean {
@@ -159,26 +134,5 @@ export class Passed extends SparseList {
     };
     const countMax = isOldest ? OLDEST_READ_COUNT : this.readCount;
     return { from, until: this.last + 1, countMax, bytesMax: Math.max(1, Math.ceil(keptBytesMax)), done };
-  }
-
-  override load(read: QueuedMessage): QueuedMessage | null {
-    const item = super.load(read);
-    if (item !== null) item.dueAtMs = 0; // the log may have one that has passed
-    return item;
-  }
-
-  /** Returns the first position at or after `from` whose content is only on disk, or Infinity. */
-  firstOnDisk(from: number): number {
-    for (const ranges = this.positions.cursor(from); ranges.hasRange; ranges.next()) {
-      for (let at = ranges.first; at <= ranges.last; at++) if (this.get(at) === null) return at;
-    }
-    return Number.POSITIVE_INFINITY;
-  }
-
-  /** Returns the positions without those of some messages. */
-  positionsExcept(items: Iterable<QueuedMessage>): PositionSet {
-    const positions = this.positions.copy();
-    for (const { position } of items) positions.remove(position, position);
-    return positions;
   }
 }

@@ -5,6 +5,8 @@
  *
  * The contents of each part can leave memory, and the lane asks for them again before their delivery. A lane knows no
  * consumers, limits or deadlines.
+ *
+ * The lane of scheduled messages has no ready ones. It shows its schedule only to operators and purges.
  */
 import type { PositionSet } from '../../../../proto/base/collections/position-set.ts';
 import { invariant } from '../../../../proto/base/invariant.ts';
@@ -18,6 +20,7 @@ import { ArrivalPaging } from './arrival-paging.ts';
 import { Arrivals } from './arrivals.ts';
 import { tally } from './lane-totals.ts';
 import { Passed, type PassedOwner } from './passed.ts';
+import type { PositionList } from './position-list.ts';
 import { RequeuedMessages } from './requeued-messages.ts';
 
 /** Messages per read while the queue only checks for expiry. */
@@ -36,6 +39,7 @@ export class ReadyLane {
   readonly requeued: RequeuedMessages;
   /** Null until the queue has groups. */
   passed: Passed | null = null;
+  scheduled: PositionList | null = null;
   readonly arrivals: Arrivals;
   readonly reads: LaneReads;
   readonly paging: ArrivalPaging;
@@ -201,10 +205,15 @@ export class ReadyLane {
 
   // For operators
 
+  get listed(): PositionList | null {
+    return this.scheduled ?? this.passed;
+  }
+
   /** The sums of the messages that have no object. */
   get onDisk(): Sums {
     const sums = new Sums().addAll(this.arrivals.gap);
-    return this.passed === null ? sums : sums.addAll(this.passed.onDisk);
+    for (const list of [this.passed, this.scheduled]) if (list !== null) sums.addAll(list.onDisk);
+    return sums;
   }
 
   /**
@@ -213,15 +222,17 @@ export class ReadyLane {
    * @returns the sums of the settled messages
    */
   purge(log: QueueLog, into: QueuedMessage[]): Sums {
-    const { arrivals, passed, onDisk } = this;
+    const { arrivals, passed, scheduled, onDisk } = this;
     const { pager, totals } = this.owner;
     const { gap } = arrivals;
     for (const item of this.requeued.takeAll()) {
       into.push(item);
       tally(totals, item, -1);
     }
-    if (passed !== null) pager.settleAll(this.lane, passed.positionsExcept(passed.values()));
-    for (const item of passed?.takeAll() ?? []) into.push(item);
+    for (const list of [passed, scheduled].filter((one) => one !== null)) {
+      pager.settleAll(this.lane, list.positionsExcept(list.values()));
+      for (const item of list.takeAll()) into.push(item);
+    }
     if (arrivals.isGapOvertaken) pager.settleAll(this.lane, gap.positions());
     else if (gap.count > 0) log.settleRange(this.lane, gap.first, gap.last, gap.count, gap.bytes);
     arrivals.purge(into);
@@ -231,15 +242,15 @@ export class ReadyLane {
 
   /** Returns the first messages at or after `from`, without those of `positionsOnDisk`. Requeued ones may have no content. */
   list(from: number, countMax: number): QueuedMessage[] {
-    const passed = this.passed?.list(from, countMax, ({ message }) => message !== null) ?? [];
-    const all = this.arrivals.list(from, countMax).concat(this.requeued.list(from, countMax), passed);
+    const listed = this.listed?.list(from, countMax, ({ message }) => message !== null) ?? [];
+    const all = this.arrivals.list(from, countMax).concat(this.requeued.list(from, countMax), listed);
     return all.sort(byPosition).slice(0, countMax);
   }
 
-  /** Returns the positions of the gap, and of the passed messages that are not loaded. */
+  /** Returns the positions of the gap, and of the listed messages that are not loaded. */
   positionsOnDisk(): PositionSet {
     const positions = this.arrivals.gap.positions();
-    if (this.passed !== null) positions.addAll(this.passed.positionsExcept(this.passed.shelved()));
+    if (this.listed !== null) positions.addAll(this.listed.positionsExcept(this.listed.shelved()));
     return positions;
   }
 
@@ -247,8 +258,8 @@ export class ReadyLane {
   firstRangeOnDisk(from: number, items: readonly QueuedMessage[]): Range | null {
     const { first, last, count } = this.arrivals.gap;
     let range = count > 0 && from <= last ? { from: Math.max(from, first), until: last + 1 } : null;
-    const passedFrom = this.passed?.firstOnDisk(from) ?? Infinity;
-    if (passedFrom < (range?.from ?? Infinity)) range = { from: passedFrom, until: this.passed!.last + 1 };
+    const listedFrom = this.listed?.firstOnDisk(from) ?? Infinity;
+    if (listedFrom < (range?.from ?? Infinity)) range = { from: listedFrom, until: this.listed!.last + 1 };
     const requeued = items.find((item) => item.message === null);
     if (requeued === undefined || (range !== null && range.from <= requeued.position)) return range;
     return { from: requeued.position, until: items.findLast((item) => item.message === null)!.position + 1 };
@@ -261,8 +272,11 @@ export class ReadyLane {
     const requeued = items.filter((item) => this.requeued.find(item.position) === item);
     if (requeued.length > 0) this.requeued.removeAll(requeued);
     for (const item of requeued) tally(this.owner.totals, item, -1);
-    const isPassed = (item: QueuedMessage): boolean => this.passed?.get(item.position) === item;
-    this.arrivals.remove(items.filter((item) => !isPassed(item)));
-    for (const item of items.filter(isPassed)) this.takePassed(item);
+    const isListed = (item: QueuedMessage): boolean => this.listed?.get(item.position) === item;
+    this.arrivals.remove(items.filter((item) => !isListed(item)));
+    for (const item of items.filter(isListed)) {
+      if (this.scheduled === null) this.takePassed(item);
+      else this.scheduled.remove(item);
+    }
   }
 }

@@ -27,12 +27,17 @@ const QUORUM_PRIORITY_MAX = 31;
 /** With weighted priorities, the oldest message is delivered after this many high ones. */
 const HIGH_WEIGHT = 2;
 
-/** Returns the lane of a message that has a priority. */
+/** The lane of the messages that wait for their delivery time. It has the lowest rank. */
+export const SCHEDULED_LANE = PART_LANE - 1;
+/** The lane of the highest priority. Scheduled messages get it when they are due, unless their queue has groups. */
+export const DUE_LANE = PART_LANE - 2;
+
+/** Returns the lane of a message. @param priority -1 if it has none */
 export function laneOf(priority: number, { maxPriority, behaviour: { priorities } }: QueueSettings): number {
+  if (priority < 0) return 0;
   if (priorities === 'strict') return swapNormal(Math.min(priority, QUORUM_PRIORITY_MAX));
   if (priorities === 'weighted') return priority > NORMAL_PRIORITY ? NORMAL_PRIORITY + 1 : 0;
-  // The last lane is reserved for the parts of large bodies in replicated logs.
-  return Math.min(priority, maxPriority, PART_LANE - 1);
+  return Math.min(priority, maxPriority, DUE_LANE);
 }
 
 /** Converts a priority of a quorum queue to its lane, and a lane to its priority. */
@@ -79,7 +84,7 @@ export class ReadyLanes implements LaneOwner {
 
   /** Returns the priority of a lane. */
   rankOf(lane: number): number {
-    return this.isQuorum ? swapNormal(lane) : lane;
+    return lane === SCHEDULED_LANE ? -1 : this.isQuorum ? swapNormal(lane) : lane;
   }
 
   get count(): number {
@@ -147,7 +152,9 @@ export class ReadyLanes implements LaneOwner {
 
   /** Records that a client holds a recovered message. */
   claim(item: QueuedMessage): void {
-    this.laneOf(item.lane).arrivals.claim(item);
+    const { arrivals, scheduled } = this.laneOf(item.lane);
+    if (scheduled === null) arrivals.claim(item);
+    else scheduled.claim(item); // up to level 20, the highest priority had this lane
   }
 
   handedOutBelow(lane: number): number {
@@ -305,7 +312,7 @@ export class ReadyLanes implements LaneOwner {
 
   /**
    * Chooses the lane with the oldest message, so that no lane starves after a change of the behaviour. With weighted
-   * priorities, high messages come first while it is their turn. Returned messages precede all others.
+   * priorities, high messages come first while it is their turn. Returned and due messages precede all others.
    */
   private fairLane(nextIn: (lane: ReadyLane) => number): ReadyLane | null {
     const { lanes } = this;
@@ -318,7 +325,7 @@ export class ReadyLanes implements LaneOwner {
       const position = nextIn(lane);
       if (position === Number.POSITIVE_INFINITY) continue;
       const isHighTurn = isWeighted && lane.lane > NORMAL_PRIORITY && this.turn < HIGH_WEIGHT;
-      const laneClass = lane.requeued.count > 0 ? 2 : isHighTurn ? 1 : 0;
+      const laneClass = lane.requeued.count > 0 || lane.lane === DUE_LANE ? 2 : isHighTurn ? 1 : 0;
       if (laneClass < bestClass || (laneClass === bestClass && (laneClass === 2 || position > bestPosition))) continue;
       best = lane;
       bestClass = laneClass;
@@ -329,7 +336,7 @@ export class ReadyLanes implements LaneOwner {
   }
 
   /** Returns a lane, and creates it at first use. Adjusts `top`, since the lane may get messages. */
-  private laneOf(number: number): ReadyLane {
+  laneOf(number: number): ReadyLane {
     const lanes = this.lanes;
     for (let i = 0; i < lanes.length; i++) {
       const lane = lanes[i]!;

@@ -14,6 +14,7 @@ import { ValueCheck } from '../../../../proto/amqp10/value-check.ts';
 import { ValueReader } from '../../../../proto/amqp10/value-reader.ts';
 import { encodeValues } from '../../../../proto/amqp10/value-writer.ts';
 import { Descriptor, typed, type Value } from '../../../../proto/amqp10/values.ts';
+import { DELIVERY_TIME_HEADER } from '../../../../proto/entry/message.ts';
 import { delay } from '../../../base/timers.ts';
 import { SettleOutcome } from '../../../broker/queue/queue.ts';
 import {
@@ -26,7 +27,6 @@ import type { LinkSubscription } from '../links/consuming-link.ts';
 import type { Amqp10Session } from './session.ts';
 
 /** The annotation of `modified` that delays a message. Clients send a timestamp or their language's default number. */
-const DELIVERY_TIME = 'x-opt-delivery-time';
 const TIME_TYPES = ['timestamp', 'long', 'ulong', 'int', 'uint'];
 
 type Outcome = SettleOutcome | Parameters<LinkSubscription['modify']>[2];
@@ -137,7 +137,7 @@ function outcomeOf(state: number, modified: Value): Outcome {
   const { deliveryFailed, undeliverableHere, messageAnnotations } = fieldsOf('modified', modified);
   checkAnnotations(messageAnnotations ?? []);
   const isUndeliverable = undeliverableHere === true;
-  const time = isUndeliverable ? undefined : messageAnnotations?.find(([key]) => key?.value === DELIVERY_TIME);
+  const time = isUndeliverable ? undefined : messageAnnotations?.find(([key]) => key?.value === DELIVERY_TIME_HEADER);
   const pairs = messageAnnotations?.filter((pair) => pair !== time) ?? [];
   const annotations = pairs.length === 0 ? null : encodeValues(typed('map', pairs));
   if (annotations !== null) {
@@ -153,5 +153,8 @@ function outcomeOf(state: number, modified: Value): Outcome {
 function deliveryTimeOf(value: Value): number {
   const type = value?.type ?? 'null';
   if (TIME_TYPES.includes(type)) return Math.min(Math.max(1, Number(value!.value)), 2 ** 47);
-  throw new Amqp10Error('invalid-field', `${DELIVERY_TIME} has the type ${type}, expected Unix time in milliseconds`);
+  throw new Amqp10Error(
+    'invalid-field',
+    `${DELIVERY_TIME_HEADER} has the type ${type}, expected Unix time in milliseconds`,
+  );
 }

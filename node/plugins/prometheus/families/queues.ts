@@ -73,7 +73,7 @@ export const queueCoarseMetrics: readonly QueueMetric[] = [
   ofStatus('messages_ready', 'Messages that wait for delivery', ({ ready }) => ready),
   ofStatus('messages_unacked', 'Delivered messages that wait for an acknowledgement', ({ unsettled }) => unsettled),
   ofStatus('messages', 'Ready, unacknowledged and delayed messages', messageCountOf),
-  ofWork('messages_delayed', 'Messages that wait for their retry', ({ delayed }) => delayed),
+  ofWork('messages_delayed', 'Messages that wait for their retry or delivery time', ({ delayed }) => delayed),
   ofWork('messages_blocked', 'Ready messages that wait for a slot of their group', ({ blocked }) => blocked),
   ofWork('messages_startable', 'Ready messages that a further consumer could start now', (_, status) =>
     startableOf(status),

@@ -124,7 +124,7 @@ function queueFigures(queue: QueueDetails): readonly Fact[] {
     ['Unacknowledged', <Count value={queue.messages_unacknowledged} />],
     ['Groups in progress', queue.message_groups ? formatCount(queue.message_groups) : null],
     ['Delayed', queue.messages_delayed ? formatCount(queue.messages_delayed) : null],
-    ['Next retry', queue.next_delayed_at ? formatTime(queue.next_delayed_at) : null],
+    ['Next due', queue.next_delayed_at ? formatTime(queue.next_delayed_at) : null],
     ['Duplicates refused', queue.drops?.duplicate ? formatCount(queue.drops.duplicate) : null],
     ['Oldest ready message', formatDuration(queue.oldest_ready_ms)],
     ['Consumers', <Count value={queue.consumers} />],

@@ -11,7 +11,12 @@ export function RetryButton({ vhost, name }: QueueName) {
   const confirmRetry = (): void =>
     confirmAction({
       title: 'Retry the delayed messages now?',
-      text: <p>They become ready at once. If they fail again, that counts against the delivery limit.</p>,
+      text: (
+        <p>
+          They become ready at once. If they fail again, that counts against the delivery limit. Scheduled jobs keep
+          their time.
+        </p>
+      ),
       button: 'Retry now',
       kind: 'primary',
       run: async () => {

@@ -1,0 +1,254 @@
+/** Messages with `x-opt-delivery-time` on one leader. The tests control the clock and the commits. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import * as fc from 'fast-check';
+import { NodeShares } from '../../../node/broker/base/shares.ts';
+import type { Place, Slice } from '../../../node/broker/queue/inspection/browser.ts';
+import { SCHEDULED_LANE } from '../../../node/broker/queue/lanes/ready-lanes.ts';
+import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
+import { PublishOutcome, SettleOutcome } from '../../../node/broker/queue/queue.ts';
+import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
+import { type BenchOptions, bodyOf } from '../../support/queues/test-bench.ts';
+import type { MessageOptions } from '../support/messages.ts';
+import { BY_KEY, RETRY, Scene } from './group-scene.ts';
+
+const HOUR_MS = 3_600_000;
+const DEAD = { 'dead-letter-exchange': 'dead' };
+const SMALL = { limits: { windowBytesMax: 4000 } };
+const timeHeader = (value: FieldValue): FieldTable => [['x-opt-delivery-time', value]];
+const many = (count: number): string => Array.from({ length: count }, (_, i) => `far${i}`).join(' ');
+
+class Jobs extends Scene {
+  constructor(policy: BenchOptions['policy'] = {}, options: BenchOptions = {}) {
+    super(policy, options);
+  }
+
+  plan(names: string, inMs: number, options: MessageOptions = {}): this {
+    const headers = [...timeHeader({ t: 'l', v: this.clock.wallMs() + inMs }), ...(options.headers ?? [])];
+    this.send(names, { ...options, headers });
+    this.settle();
+    return this;
+  }
+
+  /** Lets time pass. Reads and commits take none. */
+  pass(ms: number): this {
+    const untilMs = this.clock.nowMs + ms;
+    this.settle();
+    for (let next = this.deadlines.next(untilMs); next !== null; next = this.deadlines.next(untilMs)) {
+      this.advance(Math.max(0, next.deadlineAtMs - this.clock.nowMs));
+      this.settle();
+    }
+    this.clock.nowMs = untilMs;
+    return this;
+  }
+
+  get counts(): [ready: number, delayed: number] {
+    const { ready, work } = this.queue.status();
+    return [ready, work?.delayed ?? 0];
+  }
+
+  get deaths(): string[] {
+    return this.deadLetters.deaths.map(({ body, reason }) => `${body} ${reason}`);
+  }
+
+  browseAll(removed = ''): string[] {
+    const bodies: string[] = [];
+    for (let from: Place | null = { lane: 255, position: 0 }; from !== null;) {
+      const slices: (Slice | null)[] = [];
+      const done = (slice: Slice | null) => slices.push(slice);
+      const queue = this.queue as LocalQueue;
+      queue.browse({ from, until: 1e9, countMax: 7, shouldRemove: (_, it) => bodyOf(it) === removed, done });
+      this.settle();
+      bodies.push(...slices[0]!.messages.map(({ message }) => bodyOf(message)));
+      from = slices[0]!.next;
+    }
+    return bodies;
+  }
+}
+
+test('only a future integer or timestamp delays a message, and only with the feature', () => {
+  const timeMs = new Jobs().clock.wallMs() + 5000;
+  const cases: readonly [FieldValue, boolean][] = [
+    [{ t: 'l', v: timeMs }, true],
+    [{ t: 'T', v: timeMs / 1000 }, true],
+    [{ t: 'l', v: '9223372036854775807' }, true],
+    [{ t: 'l', v: timeMs - 5000 }, false],
+    [{ t: 'l', v: -timeMs }, false],
+    [{ t: 'I', v: 5000 }, false],
+    [{ t: 'd', v: timeMs }, false],
+    [{ t: 'S', v: String(timeMs) }, false],
+    [{ t: 'V' }, false],
+  ];
+  for (const [value, isDelayed] of cases) {
+    const jobs = new Jobs();
+    jobs.send('a', { headers: timeHeader(value) });
+    assert.deepEqual(jobs.pass(4999).counts, isDelayed ? [0, 1] : [1, 0], JSON.stringify(value));
+    assert.equal(jobs.publisher.outcomes.get(1), PublishOutcome.accepted);
+  }
+  const old = new Jobs();
+  old.missingFeature = 'scheduled_messages';
+  assert.deepEqual(old.plan('a', 5000).counts, [1, 0]);
+});
+
+test('due messages overtake the backlog and all priorities, by due time and then by arrival', () => {
+  for (const options of [{ arguments: { 'x-max-priority': 9 } }, { definition: { type: 'quorum' } }] as const) {
+    const jobs = new Jobs({}, options);
+    jobs.send('high', { priority: 9 });
+    jobs.plan('third', 300).plan('first second', 200).plan('far', HOUR_MS);
+    assert.deepEqual(jobs.pass(199).counts, [1, 4]);
+    assert.equal(jobs.pass(101).consume().got(), 'first second third high');
+    assert.ok(jobs.consumer.deliveries.every(({ isRedelivered }) => !isRedelivered));
+    assert.equal(jobs.pass(HOUR_MS - 301).got(), '');
+    assert.equal(jobs.pass(1).got(), 'far');
+  }
+});
+
+test('a due message that a quorum queue returns to its tail lets the backlog pass', () => {
+  const jobs = new Jobs({}, { definition: { type: 'quorum' } });
+  jobs.send('plain');
+  assert.equal(jobs.plan('due', 10).pass(10).consume({ prefetch: 1 }).got(), 'due');
+  assert.equal(jobs.answer('due', SettleOutcome.requeue).got(), 'plain');
+});
+
+test('a scheduled message takes no slot, and joins the end of its group when it is due', () => {
+  const jobs = new Jobs(BY_KEY).plan('a1', 100).consume();
+  jobs.send('a2 a3');
+  assert.equal(jobs.got(), 'a2');
+  assert.equal(jobs.pass(100).got(), '');
+  assert.equal(jobs.answer('a2').got(), 'a3');
+  assert.equal(jobs.answer('a3').got(), 'a1');
+});
+
+test('many due messages of one group leave the other groups of a fair queue their turns', () => {
+  const jobs = new Jobs({ ...BY_KEY, 'message-group-order': 'fair' }).plan(many(50), 100).pass(100);
+  jobs.send('b1');
+  jobs.settle();
+  assert.equal(jobs.consume({ prefetch: 2 }).got(), 'far0 b1');
+});
+
+test('a scheduled message holds its key until it is acknowledged, also after a restart', () => {
+  const jobs = new Jobs({ 'message-deduplication': true }, SMALL);
+  const keyed: MessageOptions = { headers: [['x-deduplication-header', { t: 'S', v: 'k' }]] };
+  jobs.plan('a', 1000, keyed).plan(many(30), HOUR_MS).restart('stop');
+  assert.deepEqual(jobs.plan('b', 500, keyed).pass(1000).plan('c', 0, keyed).counts, [1, 30]);
+  assert.equal(jobs.consume().got(), 'a');
+  assert.equal(jobs.answer('a').plan('d', 0, keyed).got(), 'd');
+});
+
+test('a TTL runs from the arrival, but is checked only when the message is due', () => {
+  const jobs = new Jobs({ ...DEAD, 'message-ttl': 1000 }).plan('kept', 600).plan('expired', 2000);
+  assert.deepEqual(jobs.pass(999).counts, [1, 1]);
+  assert.deepEqual(jobs.pass(1).deaths, ['kept expired']);
+  assert.equal(jobs.consume().pass(1000).got(), '');
+  assert.deepEqual(jobs.deaths, ['kept expired', 'expired expired']);
+});
+
+test('length limits count scheduled messages, and drop-head takes ready ones before the one that is due first', () => {
+  const jobs = new Jobs({ ...DEAD, 'max-length': 32 }, SMALL).plan('soonest', HOUR_MS - 1).plan(many(30), HOUR_MS);
+  jobs.send('ready');
+  assert.deepEqual(jobs.plan('x y z', 2 * HOUR_MS).deaths, ['ready maxlen', 'soonest maxlen', 'far0 maxlen']);
+  assert.deepEqual(jobs.counts, [0, 32]);
+
+  const refusing = new Jobs({ 'max-length-bytes': 5, overflow: 'reject-publish' }).plan('12345', HOUR_MS);
+  assert.equal(refusing.publish('6'), PublishOutcome.rejected);
+});
+
+test('an operator sees scheduled messages after the ready ones, and removes or purges them, also after a restart', () => {
+  const jobs = new Jobs({}, SMALL);
+  for (const name of many(40).split(' ')) jobs.plan(name, HOUR_MS).send('ready');
+  jobs.settle();
+  jobs.restart();
+  assert.deepEqual(jobs.counts, [40, 40]);
+  assert.deepEqual(jobs.browseAll('far7'), [...Array(40).fill('ready'), ...many(40).split(' ')]);
+  assert.ok(!jobs.browseAll().includes('far7'));
+  jobs.restart();
+  assert.deepEqual(jobs.purge(), { type: 'purged', count: 79 });
+  assert.deepEqual(jobs.plan('new', 10).pass(HOUR_MS).drain(), ['new']);
+  assert.equal(jobs.store.logs.get(jobs.queue.id)!.disk.records.size, 0);
+});
+
+test('a clock that is set forward, as after a suspension, is noticed within a minute', () => {
+  const jobs = new Jobs().plan('a', HOUR_MS);
+  jobs.clock.wallOffsetMs += HOUR_MS;
+  assert.deepEqual(jobs.pass(60_000).counts, [1, 0]);
+});
+
+test('the end of retries releases no scheduled message', () => {
+  assert.deepEqual(new Jobs(RETRY).plan('a', 1000).setPolicy(null).pass(999).counts, [0, 1]);
+});
+
+test('after a restart, ready messages and those that are due soon do not wait until the schedule is read', () => {
+  const jobs = new Jobs().plan(many(12_000), HOUR_MS).plan('soon', 70_000).pass(69_900);
+  jobs.send('ready');
+  jobs.settle();
+  jobs.restart();
+  jobs.clock.nowMs += 100;
+  jobs.consume();
+  while (jobs.consumer.deliveries.length < 2) {
+    jobs.turn();
+    jobs.commit();
+  }
+  assert.deepEqual(jobs.consumer.bodies, ['ready', 'soon']);
+  assert.ok(jobs.queue.counters.diskReads < 7000, `${jobs.queue.counters.diskReads} were read`);
+  assert.deepEqual(jobs.counts, [0, 12_000]);
+});
+
+test('a crash marks only those scheduled messages as redelivered whose time had come', () => {
+  const jobs = new Jobs().plan('missed', 100).plan('later', 300);
+  jobs.clock.nowMs += 200;
+  jobs.restart();
+  assert.equal(jobs.consume().pass(100).got(), 'missed later');
+  assert.deepEqual(
+    jobs.consumer.deliveries.map(({ isRedelivered }) => isRedelivered),
+    [true, false],
+  );
+});
+
+test('a message in the lane of the schedule that has no time, as of priority 255 in level 20, is ready at once', () => {
+  const jobs = new Jobs({}, { arguments: { 'x-max-priority': 255 } });
+  jobs.send('a b', { priority: 255 });
+  jobs.settle();
+  for (const item of jobs.store.logs.get(jobs.queue.id)!.disk.records.values())
+    Object.assign(item, { lane: SCHEDULED_LANE });
+  jobs.restart();
+  assert.equal(jobs.consume().got(), 'a b');
+});
+
+test('beyond its share, a queue forgets far due times, and reads them again in time', () => {
+  const shares = new NodeShares(40_000);
+  const jobs = new Jobs({}, { ...SMALL, shares: { shares, largeQueues: new Set() } });
+  for (let i = 0; i < 60; i++) jobs.plan(many(100), HOUR_MS);
+  jobs.plan('earlier', HOUR_MS / 2).consume({ isAutoAck: true });
+  assert.ok((jobs.queue as LocalQueue).contents.schedule!.indexBytes < 45_000);
+  assert.equal(jobs.pass(HOUR_MS / 2).got(), 'earlier');
+  assert.equal(jobs.pass(HOUR_MS / 2).got(), Array(60).fill(many(100)).join(' '));
+});
+
+test('each message is delivered exactly at its time, whatever leaves memory or restarts', async () => {
+  const step = fc.record({
+    inMs: fc.oneof(fc.integer({ min: 1, max: 2000 }), fc.integer({ min: 1, max: 200_000 })),
+    passMs: fc.constantFrom(0, 0, 0, 300, 30_000),
+    restarts: fc.nat(9),
+  });
+  const property = fc.property(fc.array(step, { maxLength: 60, size: 'max' }), fc.boolean(), (steps, isPersistent) => {
+    const jobs = new Jobs({}, SMALL).consume({ isAutoAck: true });
+    let planned: { readonly name: string; readonly atMs: number }[] = [];
+    const pass = (ms: number): void => {
+      const got = jobs.pass(ms).got();
+      const due = planned.filter(({ atMs }) => atMs <= jobs.clock.nowMs).sort((a, b) => a.atMs - b.atMs);
+      assert.equal(got, due.map(({ name }) => name).join(' '));
+      planned = planned.filter((job) => !due.includes(job));
+      assert.deepEqual(jobs.counts, [0, planned.length]);
+    };
+    for (const [i, { inMs, passMs, restarts }] of steps.entries()) {
+      planned.push({ name: `j${i}`, atMs: jobs.clock.nowMs + inMs });
+      jobs.plan(`j${i}`, inMs, { deliveryMode: isPersistent ? 2 : 1 });
+      pass(passMs);
+      if (restarts > 0 || !isPersistent) continue;
+      jobs.restart();
+      jobs.consume({ isAutoAck: true });
+    }
+    pass(200_000);
+  });
+  await fc.assert(property, { seed: 50, numRuns: 30 });
+});
