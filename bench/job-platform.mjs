@@ -120,7 +120,8 @@ async function search(cluster) {
     const response = await fetch(`${url}?count=1&message_id=job${id}`, {
       headers: { authorization: `Basic ${btoa('guest:guest')}` },
     });
-    if ((await response.json()).items?.[0]?.unacknowledged === undefined) throw new Error(`job${id} was not found as running`);
+    if ((await response.json()).items?.[0]?.unacknowledged === undefined)
+      throw new Error(`job${id} was not found as running`);
     times.push(performance.now() - startMs);
   }
   const result = `${number(median(times))} ms, ${number(Math.max(...times))} ms`;

@@ -75,6 +75,7 @@ export const nightlyTests = [
   'clients-apt/oslo-messaging',
   'clients-apt/held-messages',
   'clients-apt/java-prefetch',
+  'clients-apt/job-platform',
   'clients-apt/recovery',
   'clients-apt/work-queue-recipes',
   'deploy/help',
