@@ -28,6 +28,7 @@ const FEATURES = {
   scheduled_messages: { level: 21, description: 'A queue holds a message until its x-opt-delivery-time' },
   sent_wills: { level: 21, description: 'An MQTT session stores that its will waits for a queue' },
   shared_limits: { level: 21, description: 'A shortage of memory or disk stops only the large holders' },
+  shared_pieces: { level: 21, description: 'A node stores a large body once for all its queues' },
   stored_rests: { level: 21, description: 'A queue stores when each message group was served' },
   stored_starts: { level: 21, description: 'A stream stores that a consumer begins at its first offset' },
 } as const satisfies Readonly<Record<string, Feature>>;

@@ -6,7 +6,8 @@
  * values is freed after each step, so the conversion needs little free space, however large the spool is.
  */
 import { count } from '../../proto/base/text/count-text.ts';
-import { intactRow, type Rows, writePastJournal } from '../../storage/bodies/body-repair.ts';
+import type { Rows } from '../../storage/bodies/body-reads.ts';
+import { intactRow, writePastJournal } from '../../storage/bodies/body-repair.ts';
 import { numberOf } from '../../storage/bodies/number-rows.ts';
 import { copyKey } from '../../storage/bodies/references.ts';
 import { NEXT_KEY, ownerOf, placeIn, SPOOL_END, SPOOL_START } from '../../storage/bodies/spool-rows.ts';

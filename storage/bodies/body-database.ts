@@ -1,10 +1,11 @@
 /**
  * Stores large records and body parts in body files, where they are written once. LevelDB would copy them several times.
  *
- *   write   1. large values -> body file, synced
- *           2. their references, and the rest of the commit -> journal
- *           3. files without a live value are deleted
- *   read    references are replaced by their values
+ *   write   1. pieces that several queues hold are replaced by shares
+ *           2. large values -> body file, synced
+ *           3. their references, and the rest of the commit -> journal
+ *           4. files without a live value are deleted
+ *   read    references and shares are replaced by their values
  *
  * A reference therefore never exists without its value, wherever the power fails. Users of this database see only their
  * own keys and values. Source: docs/internals/storage.md.
@@ -26,14 +27,15 @@ import type { Slice } from '../database/read-all.ts';
 import { called, Steps } from '../database/steps.ts';
 import type { LiveTable } from '../database/table-sizes.ts';
 import { BodyFiles } from './body-files.ts';
-import { readValues } from './body-reads.ts';
+import { getValues, readValues } from './body-reads.ts';
 import { repairBodies } from './body-repair.ts';
 import { BodyRewrites } from './body-rewrites.ts';
-import { addLeftOvers, checkSizes, loadBodies } from './body-start.ts';
+import { addLeftOvers, checkSizes, loadBodies, loadShareBounds } from './body-start.ts';
 import { FileAppender, type NewValue } from './file-appender.ts';
 import { LiveValues } from './live-values.ts';
 import { valuesForFiles } from './placement.ts';
 import { VALUE_BYTES_MIN } from './references.ts';
+import { SharedPieces } from './shared-pieces.ts';
 
 /** Values are compressed while the files have more live bytes than this. Fewer are mostly on their way to a consumer. */
 const UNPACKED_BYTES_MAX = 64 * 1024 * 1024;
@@ -41,6 +43,7 @@ const UNPACKED_BYTES_MAX = 64 * 1024 * 1024;
 export class BodyDatabase implements KeyValueDatabase {
   readonly journaled: JournaledDatabase<LevelDatabase>;
   readonly level: LevelDatabase;
+  readonly pieces: SharedPieces;
   private readonly files: BodyFiles;
   private readonly live: LiveValues;
   private readonly appender: FileAppender;
@@ -52,9 +55,15 @@ export class BodyDatabase implements KeyValueDatabase {
   private emptied: readonly number[] | null = null;
   private isClosed = false;
 
-  private constructor(journaled: JournaledDatabase<LevelDatabase>, files: BodyFiles, live: LiveValues) {
+  private constructor(
+    journaled: JournaledDatabase<LevelDatabase>,
+    files: BodyFiles,
+    live: LiveValues,
+    pieces: SharedPieces,
+  ) {
     this.journaled = journaled;
     this.level = journaled.level;
+    this.pieces = pieces;
     this.files = files;
     this.live = live;
     this.appender = new FileAppender(files, live.space);
@@ -69,7 +78,8 @@ export class BodyDatabase implements KeyValueDatabase {
     const sizes = await files.sizes();
     checkSizes(files, sizes, state.space, policy);
     addLeftOvers(state.space, sizes);
-    return new BodyDatabase(journaled, files, new LiveValues(journaled, state));
+    const pieces = new SharedPieces((keys) => getValues(journaled, files, keys), await loadShareBounds(journaled));
+    return new BodyDatabase(journaled, files, new LiveValues(journaled, state), pieces);
   }
 
   get path(): string {
@@ -100,10 +110,19 @@ export class BodyDatabase implements KeyValueDatabase {
   write(batch: WriteBatch, isSync: boolean, done: WriteDone): void {
     this.writes.add(done, (end) => {
       const isRepeated = this.emptied !== null;
-      const chosen = isSync && !isRepeated ? valuesForFiles(batch, this.journaled) : [];
+      const offers = isRepeated ? null : this.pieces.offersIn(batch);
+      if (offers !== null)
+        return this.pieces
+          .share(batch, offers)
+          .then(() => this.writeChanged(batch, isSync, this.choose(batch, isSync)));
+      const chosen = isRepeated ? [] : this.choose(batch, isSync);
       const isChanged = isRepeated || chosen.length > 0 || this.rewrites.next !== null || this.live.isAffectedBy(batch);
       return isChanged ? this.writeChanged(batch, isSync, chosen) : this.journaled.write(batch, isSync, end);
     });
+  }
+
+  private choose(batch: WriteBatch, isSync: boolean): number[] {
+    return isSync || batch.isSync ? valuesForFiles(batch, this.journaled) : [];
   }
 
   private async writeChanged(batch: WriteBatch, isSync: boolean, chosen: readonly number[]): Promise<void> {
@@ -146,7 +165,8 @@ export class BodyDatabase implements KeyValueDatabase {
 
   read(range: KeyRange, done: ReadDone): void {
     // References are small, so LevelDB would return many more than are needed.
-    const hasReferences = !range.isKeysOnly && this.live.bounds.includes(range.from);
+    const hasReferences =
+      !range.isKeysOnly && (this.live.bounds.includes(range.from) || this.pieces.bounds.includes(range.from));
     const wanted = hasReferences ? 1 + Math.ceil(range.bytesMax / VALUE_BYTES_MIN) : Infinity;
     const limited = { ...range, countMax: Math.min(range.countMax, wanted) };
     const reading: Promise<Slice> = readValues(this.journaled, this.files, this.writes, limited).finally(() =>

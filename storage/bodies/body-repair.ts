@@ -11,17 +11,17 @@
  */
 import { checksumOf, isSealed, VALUE_VERSION } from '../database/checksum.ts';
 import type { DamagePolicy } from '../database/damage.ts';
-import type { JournaledDatabase } from '../database/journaled-database.ts';
 import { type KeyValue, WriteBatch } from '../database/key-value.ts';
-import type { LevelDatabase } from '../database/level-database.ts';
 import { keysEnd, Prefix, persistentHead, queueIdOf } from '../database/message-keys.ts';
 import { unpackValue } from '../database/packed-values.ts';
 import { firstKey, readAll, slicesOf } from '../database/read-all.ts';
 import { writeNow } from '../database/write-now.ts';
 import type { BodyFiles } from './body-files.ts';
+import { getValues, type Rows } from './body-reads.ts';
 import { type BodyState, checkSizes, REPAIR_KEY, readFileRows } from './body-start.ts';
 import { FileSpace, SUMMARY_KEY } from './file-space.ts';
 import { numberOf } from './number-rows.ts';
+import { pieceKey, putCount, readShare, shareCopyKey } from './piece-rows.ts';
 import {
   canHaveReference,
   copyKey,
@@ -34,8 +34,6 @@ import { NEXT_KEY, nextPlaceIn, ownerOf, placeIn, SPOOL_END, SPOOL_START, spoolR
 
 /** Stands for a value that is lost. It has no checksum, so its reader reports the damage. */
 const LOST = Buffer.of(VALUE_VERSION);
-
-export type Rows = JournaledDatabase<LevelDatabase>;
 
 export async function repairBodies(rows: Rows, files: BodyFiles, policy: DamagePolicy): Promise<BodyState> {
   const sizes = await files.sizes();
@@ -54,6 +52,7 @@ export async function repairBodies(rows: Rows, files: BodyFiles, policy: DamageP
     const knownBytes = known.space.uses.get(file)?.bytes ?? (isDead ? Infinity : 0);
     if (knownBytes < sizes.get(file)!) await restoreFromFile(rows, files, file, knownBytes);
   }
+  await recountShares(rows, files);
   await recount(rows, files, state, await restoreFromSpool(rows));
   space.nextFile = known.space.nextFile;
   for (const [file, size] of sizes) {
@@ -112,17 +111,46 @@ async function restoreFromSpool(rows: Rows): Promise<ReadonlySet<number>> {
   return intact;
 }
 
+/** Restores lost shares from their copies, counts all shares, and deletes the pieces without one. */
+async function recountShares(rows: Rows, files: BodyFiles): Promise<void> {
+  await revise(rows, Prefix.shareCopies, async (copy, batch) => {
+    const [key, share] = [copy.key.subarray(1), readShare(copy.key, copy.value)];
+    if (share !== null && (await intactRow(rows, key)) === null) batch.put(key, Buffer.from(copy.value));
+    batch.delete(copy.key);
+  });
+  await revise(rows, Prefix.pieceCounts, ({ key }, batch) => batch.delete(key));
+  const counts = new Map<string, number>();
+  for (const prefix of [Prefix.parts, Prefix.records]) {
+    await revise(rows, prefix, async ({ key, value }, batch) => {
+      const id = readShare(key, value)?.id;
+      if (id === undefined) return;
+      if (prefix === Prefix.parts && !counts.has(id)) {
+        const [piece] = await getValues(rows, files, [pieceKey(id)]);
+        if (!piece || !isSealed(pieceKey(id), piece)) return batch.delete(key); // like any damaged part
+      }
+      counts.set(id, (counts.get(id) ?? 0) + 1);
+      putCount(batch, id, counts.get(id)!);
+      batch.put(shareCopyKey(key), Buffer.from(value));
+    });
+  }
+  await revise(
+    rows,
+    Prefix.pieces,
+    ({ key }, batch) => counts.has(key.subarray(8).toString('hex')) || batch.delete(key),
+  );
+}
+
 /** Counts and copies the references that have an intact value. @param places those of the intact values in a spool */
 async function recount(rows: Rows, files: BodyFiles, state: BodyState, places: ReadonlySet<number>): Promise<void> {
   await revise(rows, Prefix.referenceCopies, ({ key }, batch) => batch.delete(key));
-  for (const prefix of [Prefix.records, Prefix.parts]) {
+  for (const prefix of [Prefix.pieces, Prefix.records, Prefix.parts]) {
     await revise(rows, prefix, async ({ key, value }, batch) => {
       const [reference, place] = [readReference(key, value), placeIn(key, value)];
       if (reference !== null && (await isIntact(files, key, reference))) state.space.add(key, reference);
       else if (place === null || !places.has(place)) {
         // The repair of the queues drops the message of a damaged part, but deletes no parts.
         const isDamaged = reference !== null || place !== null || !isSealed(key, value);
-        if (isDamaged && prefix === Prefix.parts) batch.delete(key);
+        if (isDamaged && prefix !== Prefix.records) batch.delete(key);
         else if (place !== null) batch.add(key, LOST);
         return;
       }

@@ -14,7 +14,6 @@ import { COPY_HEAD_BYTES, ReferenceBounds, readReference } from './references.ts
 
 /** Exists during a repair. Its value has no checksum, so older releases also refuse to start, and their repair deletes it. */
 export const REPAIR_KEY = Buffer.of(Prefix.spoolSections, 0);
-const COPIES_START = Buffer.of(Prefix.referenceCopies);
 
 export interface BodyState {
   readonly space: FileSpace;
@@ -29,7 +28,7 @@ export async function loadBodies(kv: KeyValueDatabase, path: string): Promise<Bo
   const { space, isComplete } = await readFileRows(kv);
   if (!isComplete) throw new DamageError(`${path}: the counters of its body files are damaged`);
   const bounds = new ReferenceBounds();
-  for await (const { key, value } of lastCopies(kv)) {
+  for await (const { key, value } of lastCopies(kv, Prefix.referenceCopies)) {
     bounds.add(key.subarray(1));
     const reference = readReference(key, value);
     // A file without counts would be deleted.
@@ -38,6 +37,12 @@ export async function loadBodies(kv: KeyValueDatabase, path: string): Promise<Bo
     }
   }
   return { space, bounds };
+}
+
+export async function loadShareBounds(kv: KeyValueDatabase): Promise<ReferenceBounds> {
+  const bounds = new ReferenceBounds();
+  for await (const { key } of lastCopies(kv, Prefix.shareCopies)) bounds.add(key.subarray(1));
+  return bounds;
 }
 
 /** Returns the intact counts of the body files, and whether that is all of them. */
@@ -77,10 +82,10 @@ export function addLeftOvers(space: FileSpace, sizes: ReadonlyMap<number, number
   }
 }
 
-/** Yields the copy of the last reference in each lane. */
-async function* lastCopies(kv: KeyValueDatabase): AsyncGenerator<KeyValue> {
-  const range = { from: COPIES_START, isReverse: true, isKeysOnly: false, countMax: 1, bytesMax: 1 };
-  for (let until = keysEnd(COPIES_START); ;) {
+/** Yields the copy of the last reference or share in each lane. */
+async function* lastCopies(kv: KeyValueDatabase, prefix: Prefix): AsyncGenerator<KeyValue> {
+  const range = { from: Buffer.of(prefix), isReverse: true, isKeysOnly: false, countMax: 1, bytesMax: 1 };
+  for (let until = keysEnd(range.from); ;) {
     const [pair] = (await readRange(kv, { ...range, until })).pairs;
     if (pair === undefined) return;
     yield pair;

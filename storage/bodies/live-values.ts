@@ -2,7 +2,6 @@
 import type { JournaledDatabase } from '../database/journaled-database.ts';
 import type { WriteBatch } from '../database/key-value.ts';
 import type { LevelDatabase } from '../database/level-database.ts';
-import { Prefix, QUEUE_KEY_BYTES, queueIdOf } from '../database/message-keys.ts';
 import type { BodyState } from './body-start.ts';
 import { canHaveReference, copyKey, type FileReference, readReference, referenceValue } from './references.ts';
 
@@ -20,14 +19,12 @@ export class LiveValues {
     this.bounds = bounds;
   }
 
-  isAffectedBy({ keys, values }: WriteBatch): boolean {
-    if (this.space.isChanged) return true;
-    if (this.bounds.lastPositions.size === 0) return false;
-    return keys.some((key, i) => this.bounds.includes(key) || isQueueRemoval(key, values[i]!));
+  isAffectedBy(batch: WriteBatch): boolean {
+    return this.space.isChanged || this.bounds.isAffectedBy(batch);
   }
 
   async find(keys: readonly Buffer[]): Promise<References> {
-    const copyKeys = keys.map(copyKey);
+    const copyKeys = keys.map((key) => copyKey(key));
     const copies = await this.journaled.get(copyKeys);
     return new Map(copies.map((copy, i) => [keys[i]!.toString('latin1'), readReference(copyKeys[i]!, copy)]));
   }
@@ -39,7 +36,7 @@ export class LiveValues {
   apply(batch: WriteBatch, references: References, added: ReadonlyMap<number, FileReference>): void {
     for (let i = 0, { length } = batch; i < length; i++) {
       const key = batch.keys[i]!;
-      if (isQueueRemoval(key, batch.values[i]!)) this.bounds.lastPositions.delete(queueIdOf(key));
+      this.bounds.noteRemoval(key, batch.values[i]!);
       if (!canHaveReference(key)) continue;
       const name = key.toString('latin1');
       const [replaced, reference] = [references.get(name) ?? null, added.get(i) ?? null];
@@ -66,9 +63,4 @@ export class LiveValues {
     this.bounds.add(key);
     batch.put(copyKey(key), referenceValue(reference));
   }
-}
-
-/** The record of a queue is deleted after its messages. */
-function isQueueRemoval(key: Buffer, value: Buffer | null): boolean {
-  return value === null && key[0] === Prefix.queue && key.length === QUEUE_KEY_BYTES;
 }

@@ -11,13 +11,16 @@ import { canHaveReference, VALUE_BYTES_MIN } from './references.ts';
 const JOURNAL_SHARES_MAX = { part: 1 / 8, record: 1 / 2 };
 
 /** Returns their indexes in the batch. */
-export function valuesForFiles({ keys, values, bytes, backlogs }: WriteBatch, journaled: JournaledDatabase): number[] {
+export function valuesForFiles(batch: WriteBatch, journaled: JournaledDatabase): number[] {
+  const { keys, values, bytes, backlogs } = batch;
   if (!journaled.isEnabled || bytes < VALUE_BYTES_MIN) return [];
   const share = journaled.liveShareWith(bytes);
-  if (share <= JOURNAL_SHARES_MAX.part && backlogs.length === 0) return [];
+  if (share <= JOURNAL_SHARES_MAX.part && backlogs.length === 0 && !batch.isShared) return [];
   const queueIds = new Set(backlogs);
   return [...keys.keys()].filter((i) => {
     const key = keys[i]!;
+    // Pieces have random keys, so LevelDB could not free their space by ranges.
+    if (key[0] === Prefix.pieces) return values[i] !== null;
     if ((values[i]?.length ?? 0) < VALUE_BYTES_MIN || !canHaveReference(key)) return false;
     return share > JOURNAL_SHARES_MAX[key[0] === Prefix.parts ? 'part' : 'record'] || queueIds.has(queueIdOf(key));
   });

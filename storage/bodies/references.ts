@@ -5,7 +5,8 @@
  *   y | that key              a copy of the reference. A deletion looks here, because the key itself may have a large value
  */
 import { isSealed } from '../database/checksum.ts';
-import { Prefix, queueIdOf } from '../database/message-keys.ts';
+import type { WriteBatch } from '../database/key-value.ts';
+import { Prefix, QUEUE_KEY_BYTES, queueIdOf } from '../database/message-keys.ts';
 import { decodeNumbers, encodeNumbers } from './number-rows.ts';
 
 /** Stands in place of the version of a record. */
@@ -29,14 +30,15 @@ export interface FileReference {
   readonly checksum: number;
 }
 
-/** Returns whether the key is that of a persistent record or part. */
+/** Returns whether the key is that of a persistent record, part or piece. */
 export function canHaveReference(key: Buffer): boolean {
-  return (key[0] === Prefix.records || key[0] === Prefix.parts) && key.length >= POSITION_AT + 6;
+  const isMessage = key[0] === Prefix.records || key[0] === Prefix.parts || key[0] === Prefix.pieces;
+  return isMessage && key.length >= POSITION_AT + 6;
 }
 
-export function copyKey(key: Buffer): Buffer {
+export function copyKey(key: Buffer, prefix: Prefix = Prefix.referenceCopies): Buffer {
   const copy = Buffer.allocUnsafe(1 + key.length);
-  copy[0] = Prefix.referenceCopies;
+  copy[0] = prefix;
   copy.set(key, 1);
   return copy;
 }
@@ -61,7 +63,7 @@ export function readReference(key: Buffer, value: Buffer | null): FileReference 
 /** Knows which keys cannot have a reference, so that the commits of other queues need no lookup. */
 export class ReferenceBounds {
   /** By queue id: the highest position that may have a reference. */
-  readonly lastPositions = new Map<number, number>();
+  private readonly lastPositions = new Map<number, number>();
 
   includes(key: Buffer): boolean {
     return canHaveReference(key) && positionOf(key) <= (this.lastPositions.get(queueIdOf(key)) ?? -1);
@@ -69,6 +71,19 @@ export class ReferenceBounds {
 
   add(key: Buffer): void {
     if (canHaveReference(key) && !this.includes(key)) this.lastPositions.set(queueIdOf(key), positionOf(key));
+  }
+
+  isAffectedBy({ keys, values }: WriteBatch): boolean {
+    return this.lastPositions.size > 0 && keys.some((key, i) => this.includes(key) || this.isRemoval(key, values[i]!));
+  }
+
+  noteRemoval(key: Buffer, value: Buffer | null): void {
+    if (this.isRemoval(key, value)) this.lastPositions.delete(queueIdOf(key));
+  }
+
+  /** The record of a queue is deleted after its messages. */
+  private isRemoval(key: Buffer, value: Buffer | null): boolean {
+    return value === null && key[0] === Prefix.queue && key.length === QUEUE_KEY_BYTES;
   }
 }
 

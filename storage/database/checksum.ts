@@ -47,12 +47,12 @@ export function shortCrc32(bytes: Buffer, start: number, before: number): number
 }
 
 /**
- * Returns `crc32(value.subarray(VALUE_HEADER_BYTES), before)` for a sealed value, without reading it again. A CRC is
+ * Returns `crc32(value.subarray(start), before)` for a sealed value, without reading it again. A CRC is
  * linear: another start value changes the result by the difference times x^(number of bits).
  */
-export function crc32OfSealed(key: Buffer, value: Buffer, before: number): number {
-  let difference = before ^ shortCrc32(key, 0, value[0]!);
-  for (let bytes = value.length - VALUE_HEADER_BYTES, i = 0; bytes > 0; bytes >>>= 1, i++) {
+export function crc32OfSealed(key: Buffer, value: Buffer, before: number, start = VALUE_HEADER_BYTES): number {
+  let difference = before ^ checksum(key, value.subarray(0, start));
+  for (let bytes = value.length - start, i = 0; bytes > 0; bytes >>>= 1, i++) {
     if (bytes & 1) difference = product(difference, BYTE_SHIFTS[i]!);
   }
   return (readU32LE(value, 1) ^ difference) >>> 0;

@@ -6,6 +6,7 @@
  *   c | number                             commits: see commit-record
  *   d | queue | page                       counts and due times of returned messages: see stored-returns
  *   f | file                               counts of a body file: see file-space
+ *   g | id, h | ..., l | ...               pieces that several queues hold, and their counts: see piece-rows
  *   i                                      generation, raised at every start; state of the last stop: see clean-stop;
  *                                          rows of the journal: see journaled-database
  *   k | queue | publisher                  last sequence of an idempotent publisher: see stored-sequences
@@ -27,8 +28,11 @@ export const Prefix = {
   publishers: 0x62,
   returns: 0x64,
   bodyFiles: 0x66,
+  pieceCounts: 0x67,
+  shareCopies: 0x68,
   info: 0x69,
   sequences: 0x6b,
+  pieces: 0x6c,
   records: 0x6d,
   operations: 0x6f,
   parts: 0x70,
@@ -56,7 +60,7 @@ export class KeySpace {
   private readonly prefix: Prefix;
   private readonly generation: number;
   private readonly queueId: number;
-  private readonly lane: number;
+  readonly lane: number;
   private readonly chain: number;
 
   private constructor(prefix: Prefix, generation: number, queueId: number, lane: number, chain: number) {

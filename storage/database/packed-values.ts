@@ -59,5 +59,5 @@ export function unpackValue(key: Buffer, stored: Buffer): Buffer {
 function hasMessages(key: Buffer): boolean {
   const prefix = key[0];
   const isTransient = prefix === Prefix.transientRecords || prefix === Prefix.transientParts;
-  return isTransient || prefix === Prefix.records || prefix === Prefix.parts;
+  return isTransient || prefix === Prefix.records || prefix === Prefix.parts || prefix === Prefix.pieces;
 }

@@ -54,6 +54,8 @@ const NEW_DATA_VERSION = 20;
 const UNLISTED_STREAMS_VERSION = 8;
 /** The first format that must have the file `last-commits`. Before it, an older release may have run since its last write. */
 const LAST_COMMITS_VERSION = 9;
+/** The first format with shared pieces: the level of the flag `shared_pieces`. */
+const PIECES_VERSION = 21;
 const FIRST_DATA_VERSION = 1;
 const RAFT_WRITE_BUFFER_BYTES = 4 * 1024 * 1024;
 /**
@@ -187,10 +189,11 @@ async function openLocked(
   // The metadata gets freed space first. The deletion of a queue begins there, and a compaction may need that deletion.
   level.beforeReopening = () => raftSpace.look().then(() => raft.reopening);
   const raiseVersion = async (wanted: number): Promise<void> => {
-    if (wanted <= version) return;
-    await writeFileSynced(versionFile, `${wanted}\n`);
-    version = wanted;
+    if (wanted > version) await writeFileSynced(versionFile, `${wanted}\n`);
+    version = Math.max(version, wanted);
+    messages.pieces.isEnabled = journaled.isEnabled && version >= PIECES_VERSION;
   };
+  await raiseVersion(version);
   await beginRun(path, Date.now());
   const unlock = async (): Promise<void> => {
     await lastCommits.close();

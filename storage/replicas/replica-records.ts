@@ -1,8 +1,9 @@
 /**
  * Packs the entries of a replica's chain into records of at most `RECORD_BYTES_MAX`. The key of a record is the
- * position of its first entry.
+ * position of its first entry. A part of a body has a record of its own, so that queues can share it (storage/bodies).
  */
 import { RECORD_HEADER_BYTES, RecordReader, writeRecordHeader } from '../../proto/entry/entry-codec.ts';
+import { PART_LANE } from '../../proto/entry/part-entry.ts';
 import type { WriteBatch } from '../database/key-value.ts';
 import type { KeySpace } from '../database/message-keys.ts';
 import { RECORD_BYTES_MAX } from '../messages/chain.ts';
@@ -19,11 +20,12 @@ export function putRecords(
   entries: readonly ChainEntry[],
   recent: RecentRecords | null = null,
 ): void {
+  const bytesMax = keys.lane === PART_LANE ? 0 : RECORD_BYTES_MAX;
   let start = 0;
   while (start < entries.length) {
     let bytes = RECORD_HEADER_BYTES;
     let end = start;
-    while (end < entries.length && (end === start || bytes + entries[end]!.bytes.length <= RECORD_BYTES_MAX)) {
+    while (end < entries.length && (end === start || bytes + entries[end]!.bytes.length <= bytesMax)) {
       bytes += entries[end++]!.bytes.length;
     }
     const record = batch.alloc(bytes);
