@@ -120,13 +120,18 @@ export class World {
     return findings;
   }
 
-  /** Compares all values with the model. Then it deletes them, which must leave no file. */
-  async assertIntact(): Promise<void> {
+  async assertValues(): Promise<void> {
     const pairs = await readAll(this.kv, MESSAGES.from, MESSAGES.until);
     assert.deepEqual(new Map(pairs.map(({ key, value }) => [key.toString('hex'), value])), this.model);
+  }
+
+  /** Compares all values with the model. Then it deletes them, which must leave no file. */
+  async assertIntact(): Promise<void> {
+    await this.assertValues();
     assert.deepEqual(await this.findings(), []);
-    await this.write(pairs.map(({ key }) => [key, null]));
-    assert.equal(await this.rowCount(), 0);
+    await this.write([...this.model.keys()].map((key) => [Buffer.from(key, 'hex'), null]));
+    for (const prefix of [Prefix.referenceCopies, Prefix.shareCopies, Prefix.pieces, Prefix.pieceCounts])
+      assert.equal(await this.rowCount(prefix), 0);
     await this.rewrite();
     await this.crash();
     assert.deepEqual(this.files, []);

@@ -107,6 +107,11 @@ export class SimDatabase implements KeyValueDatabase {
     return this.pairs[index]!.value;
   }
 
+  pairsIn({ from, until, isReverse }: Pick<KeyRange, 'from' | 'until' | 'isReverse'>): KeyValue[] {
+    const pairs = this.pairs.slice(lowerBound(this.pairs, from), lowerBound(this.pairs, until));
+    return isReverse ? pairs.reverse() : pairs;
+  }
+
   write(batch: WriteBatch, isSync: boolean, done: WriteDone): void {
     const error = this.writeError;
     const written = error === null ? this.apply(batch) : 0;

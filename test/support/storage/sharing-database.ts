@@ -1,0 +1,51 @@
+/** Shares pieces on a simulated disk, as `BodyDatabase` does on a real one. The pieces stay under their own keys. */
+import { loadShareBounds } from '../../../storage/bodies/body-start.ts';
+import { joinShare, pieceKey, readShare } from '../../../storage/bodies/piece-rows.ts';
+import { SharedPieces } from '../../../storage/bodies/shared-pieces.ts';
+import type { KeyRange, KeyValue, ReadDone, WriteBatch, WriteDone } from '../../../storage/database/key-value.ts';
+import { keyAfter, readAll } from '../../../storage/database/read-all.ts';
+import { WrappedDatabase } from '../wrapped-database.ts';
+import type { SimDatabase } from './sim-database.ts';
+
+export class SharingDatabase extends WrappedDatabase {
+  private readonly disk: SimDatabase;
+  private readonly pieces: SharedPieces;
+
+  private constructor(disk: SimDatabase, pieces: SharedPieces) {
+    super(disk);
+    this.disk = disk;
+    this.pieces = pieces;
+  }
+
+  static async open(disk: SimDatabase): Promise<SharingDatabase> {
+    const get = async (key: Buffer) => (await readAll(disk, key, keyAfter(key)))[0]?.value ?? null;
+    const pieces = new SharedPieces((keys) => Promise.all(keys.map(get)), await loadShareBounds(disk));
+    pieces.isEnabled = true;
+    return new SharingDatabase(disk, pieces);
+  }
+
+  override write(batch: WriteBatch, isSync: boolean, done: WriteDone): void {
+    const offers = this.pieces.offersIn(batch);
+    if (offers === null) super.write(batch, isSync, done);
+    else this.pieces.share(batch, offers).then(() => super.write(batch, isSync || batch.isSync, done), done);
+  }
+
+  override read(range: KeyRange, done: ReadDone): void {
+    const joined: KeyValue[] = [];
+    let bytes = 0;
+    const stored = this.disk.pairsIn(range);
+    for (const { key, value } of stored) {
+      if (joined.length === range.countMax || bytes > range.bytesMax) break;
+      const share = range.isKeysOnly ? null : readShare(key, value);
+      const whole = share === null ? { key, value } : joinShare(share, { key, value: this.pieceOf(share.id) });
+      joined.push({ key: Buffer.from(key), value: range.isKeysOnly ? Buffer.alloc(0) : Buffer.from(whole.value) });
+      bytes += key.length + joined.at(-1)!.value.length;
+    }
+    super.read({ ...range, countMax: 0 }, (error) => done(error, joined, joined.length === stored.length));
+  }
+
+  private pieceOf(id: string): Buffer {
+    const from = pieceKey(id);
+    return this.disk.pairsIn({ from, until: keyAfter(from), isReverse: false })[0]?.value ?? Buffer.alloc(0);
+  }
+}
