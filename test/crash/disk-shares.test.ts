@@ -15,7 +15,8 @@ import { eventually } from '../support/wait-for.ts';
 import { freeMib, mountDisk, reasonNotToMount, reserveMade } from './small-disk.ts';
 
 const skip = reasonNotToMount();
-const JOB = randomBytes(512 * 1024);
+/** Equal bodies would share their space. */
+const newJob = (): Buffer => randomBytes(512 * 1024);
 const PERSISTENT = { persistent: true };
 
 async function setUp(t: TestContext, type: string) {
@@ -33,7 +34,7 @@ async function setUp(t: TestContext, type: string) {
     const { model, channel } = await open();
     const blocked = once(model, 'blocked').then(() => true);
     for (let count = 1; ; count++) {
-      channel.sendToQueue(queue, JOB, PERSISTENT);
+      channel.sendToQueue(queue, newJob(), PERSISTENT);
       if (await Promise.race([blocked, channel.waitForConfirms().then(() => false)])) return count;
     }
   };
@@ -63,8 +64,21 @@ for (const type of sampleOf(['classic', 'quorum'])) {
     const count = await fill('work');
     const done = await countDeliveries((await open()).channel, 'results');
     await channel.prefetch(4);
-    await channel.consume('work', (job) => channel.sendToQueue('results', JOB, PERSISTENT, () => channel.ack(job!)));
+    await channel.consume('work', (job) =>
+      channel.sendToQueue('results', newJob(), PERSISTENT, () => channel.ack(job!)),
+    );
     await eventually(count, done);
+  });
+
+  test(`a large body for 25 ${type} queues needs no room for 25 copies`, { skip }, async (t) => {
+    const { disk, open } = await setUp(t, type);
+    const { channel } = await open();
+    for (let i = 0; i < 25; i++)
+      await channel.bindQueue((await channel.assertQueue(`copy-${i}`)).queue, 'amq.fanout', '');
+    const before = freeMib(disk);
+    channel.publish('amq.fanout', '', randomBytes(20_000_000), PERSISTENT);
+    await channel.waitForConfirms();
+    assert.ok(before - freeMib(disk) < 45, `${before - freeMib(disk)} MiB are used`);
   });
 
   test(`a fanout to ${type} queues that is larger than the disk proceeds as they are purged`, { skip }, async (t) => {
@@ -73,11 +87,12 @@ for (const type of sampleOf(['classic', 'quorum'])) {
     const queues = Array.from({ length: 25 }, (_, i) => `copy-${i}`);
     for (const queue of queues) await channel.bindQueue((await channel.assertQueue(queue)).queue, 'amq.fanout', '');
     await channel.assertQueue('other');
-    producer.channel.publish('amq.fanout', '', randomBytes(20_000_000), PERSISTENT);
+    // Each queue has its own copy of such bodies.
+    for (let i = 0; i < 300; i++) producer.channel.publish('amq.fanout', '', randomBytes(64 * 1024), PERSISTENT);
     await once(producer.model, 'blocked');
-    channel.sendToQueue('other', JOB, PERSISTENT);
+    channel.sendToQueue('other', newJob(), PERSISTENT);
     await channel.waitForConfirms();
-    for (let purged = 0; purged < queues.length;) {
+    for (let purged = 0; purged < 300 * queues.length;) {
       assert.ok(freeMib(disk) > 136, `${freeMib(disk)} MiB are free`);
       for (const queue of queues) purged += (await channel.purgeQueue(queue)).messageCount;
     }
