@@ -93,9 +93,13 @@ export class DiskMonitor {
     if (this.writtenBytes >= checkIntervalBytes) void this.check();
   }
 
+  get unwrittenBytes(): number {
+    return this.reader.unwrittenBytes?.() ?? 0;
+  }
+
   /** The space that temporary files could take without raising the alarm. They leave room to restore the reserve. */
   get spareBytes(): number {
-    const usedBytes = this.writtenBytes + (this.reader.unwrittenBytes?.() ?? 0);
+    const usedBytes = this.writtenBytes + this.unwrittenBytes;
     return (this.lastFreeBytes ?? 0) - usedBytes - Math.max(clearFactor * this.limitBytes, this.reader.keptBytes ?? 0);
   }
 
@@ -147,7 +151,7 @@ export class DiskMonitor {
 
   private judge(freeBytes: number): void {
     if (this.stopTimer === null) return;
-    const remainingBytes = freeBytes - (this.reader.unwrittenBytes?.() ?? 0);
+    const remainingBytes = freeBytes - this.unwrittenBytes;
     const isLow = this.isActive && remainingBytes < (this.isRaised ? clearFactor : 1) * this.limitBytes;
     const space = { freeBytes: remainingBytes, limitBytes: this.limitBytes, isLow, check: () => void this.check() };
     this.broker.onDiskSpace(this.isActive ? space : null);

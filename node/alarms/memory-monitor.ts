@@ -4,7 +4,7 @@
  *
  * The alarm is cleared only well below the limit, so that it does not flap. Garbage must not raise or prolong an alarm.
  * However, a node with blocked publishers allocates so little that V8 does not start a collection. So the monitor
- * forces collections while the limit is exceeded, with about a twentieth of one processor.
+ * forces a collection before an alarm, and further ones during it, with about a twentieth of one processor.
  *
  * In a small container, a fast publisher can use all memory between two checks. So
  * memory is also read in between, and the alarm begins at once at a third of the way to the ceiling.
@@ -47,6 +47,8 @@ const CLEAR_GAP_SHARE_MAX = 0.2;
 /** Time between two collections, as a multiple of the duration of the last one. */
 const COLLECT_PAUSE_FACTOR = 20;
 const CHECKS_BETWEEN_COLLECTS_MIN = 4;
+/** Close to the limit, a longer collection is not repeated to prevent an alarm. The alarm costs clients less. */
+const SHORT_COLLECT_MS = CHECK_INTERVAL_MS / 2;
 /** Checks for which unfinished work may keep an alarm from ending, while memory does not fall by PROGRESS_BYTES. */
 export const STUCK_CHECKS_MAX = 16;
 const PROGRESS_BYTES = 1024 * 1024;
@@ -93,8 +95,8 @@ export class MemoryMonitor {
   /** The memory in use at the first of these checks. */
   private stuckBytes = 0;
   private checksToCollect = 0;
-  /** True if the last collection has left memory well below the limit. The next one then needs no pause. */
-  private wasGarbage = false;
+  /** True if the last collection was short, or has left memory well below the limit. It may then prevent an alarm again. */
+  private wasWorthwhile = false;
   private stopTimer: (() => void) | null = null;
   private stopGlances: (() => void) | null = null;
 
@@ -151,7 +153,7 @@ export class MemoryMonitor {
   }
 
   private check(): void {
-    const mayCollect = --this.checksToCollect <= 0 || (this.level === 'normal' && this.wasGarbage);
+    const mayCollect = --this.checksToCollect <= 0 || (this.level === 'normal' && this.wasWorthwhile);
     if (mayCollect && this.levelOf(this.readers.read()) !== 'normal') this.collect();
     const reading = this.readers.read();
     const level = this.levelOf(reading);
@@ -197,7 +199,7 @@ export class MemoryMonitor {
     const tookMs = this.readers.collect();
     const pauseChecks = Math.ceil((tookMs * COLLECT_PAUSE_FACTOR) / CHECK_INTERVAL_MS);
     this.checksToCollect = Math.max(CHECKS_BETWEEN_COLLECTS_MIN, pauseChecks);
-    this.wasGarbage = this.levelOf(this.readers.read(), true) === 'normal';
+    this.wasWorthwhile = tookMs < SHORT_COLLECT_MS || this.levelOf(this.readers.read(), true) === 'normal';
   }
 
   private levelOf(

@@ -23,8 +23,8 @@ export interface MemoryReading {
 export interface MemoryReaders {
   read(): MemoryReading;
   /**
-   * Collects garbage. Returns the duration in milliseconds, usually tens or more. It is at most the processor time, so
-   * that a throttled or paused process does not postpone the next collection, which may end the alarm.
+   * Collects garbage. Returns the duration in milliseconds, usually tens or more. It is at most this thread's processor
+   * time, so that a throttled or paused process does not postpone the next collection, which may end the alarm.
    */
   collect(): number;
 }
@@ -82,11 +82,11 @@ export class SystemMemoryReaders implements MemoryReaders {
   collect(): number {
     this.collector ??= garbageCollector();
     const startedAtMs = performance.now();
-    const usedBefore = process.cpuUsage();
+    const usedBefore = process.threadCpuUsage();
     this.collector.collectAll();
     this.collector.collectYoung(); // waits until the buffers are freed
     this.last = null;
-    const { user, system } = process.cpuUsage(usedBefore);
+    const { user, system } = process.threadCpuUsage(usedBefore);
     return Math.min(performance.now() - startedAtMs, (user + system) / 1000);
   }
 }

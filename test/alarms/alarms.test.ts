@@ -201,6 +201,22 @@ test('garbage that passes the watermark before every check raises no alarm', asy
   assert.deepEqual(alarms.events, []);
 });
 
+for (const [collectMs, events] of [
+  [50, []],
+  [200, ['memory true']],
+] as const) {
+  test(`close to the watermark, garbage raises ${events.length} alarms if a collection takes ${collectMs} ms`, async () => {
+    const { readings, repeater, alarms, monitor } = memoryWorld();
+    monitor.start();
+    Object.assign(readings, { inUseBytes: 9000, collectMs });
+    for (let check = 0; check < 10; check++) {
+      readings.garbageBytes = 2000;
+      await repeater.tick();
+    }
+    assert.deepEqual(alarms.events, events);
+  });
+}
+
 test('an alarm caused only by garbage is cleared by the next collection', async () => {
   const { readings, repeater, alarms, monitor } = memoryWorld();
   monitor.start();

@@ -43,6 +43,7 @@ class FakeDisk {
   /** The contents of the open files. */
   readonly files = new Set<{ content: Buffer }>();
   capacityBytes = 1000 * MB;
+  unwrittenBytes = 0;
   fault: 'open' | 'write' | null = null;
 
   get spareBytes(): number {
@@ -124,7 +125,7 @@ test('a body that fits uses no file, and a slow one leaves the memory', async ()
 });
 
 test('complete bodies are read back by turns of the vhosts, slowly without memory, and not during an alarm', async () => {
-  const { broker, memory, pass, events, upload } = spoolWorld();
+  const { broker, disk, memory, pass, events, upload } = spoolWorld();
   const all = [upload('a1'), upload('a2'), upload('a3'), upload('b', 'other')];
   for (const one of all) await one.send(3 * MB);
   broker.alarms.raise('low on memory');
@@ -136,6 +137,9 @@ test('complete bodies are read back by turns of the vhosts, slowly without memor
   assert.deepEqual(events, []);
   await pass(500);
   assert.deepEqual(events, ['a1']);
+  disk.unwrittenBytes = 3 * MB;
+  await pass(3000);
+  assert.deepEqual(events, ['a1'], 'a slow disk has not freed the first one yet');
   memory.roomBytes = Infinity;
   await pass(200);
   assert.deepEqual(events, ['a1', 'b', 'a2', 'a3']);

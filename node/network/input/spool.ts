@@ -21,6 +21,8 @@ const TICK_MS = 50;
 const SLOW_MS = 1000;
 /** If memory does not become free, the next complete body is read anyway after `SLOW_MS`, plus its size at this speed. */
 const FORCED_BYTES_PER_MS = 10_000;
+/** Each byte that waits for the disk prolongs that by this factor, because its memory becomes free even with a slow disk. */
+const UNWRITTEN_FACTOR = 10;
 /** The memory that a message needs until it is stored, as a multiple of its size. */
 const COPY_FACTOR = 2.5;
 /** What writes may leave as garbage between two looks at the free memory. */
@@ -38,7 +40,7 @@ export interface SpoolHost {
   readonly timers: Timers;
   readonly memory: { readonly roomBytes: number; collectEarly(): number };
   /** `spareBytes` is the free space above the alarm's limit. Null without a data directory. */
-  readonly disk: { readonly spareBytes: number; onWrite(bytes: number): void } | null;
+  readonly disk: { readonly spareBytes: number; readonly unwrittenBytes: number; onWrite(bytes: number): void } | null;
   readonly open: () => Promise<SpoolHandle>;
   readonly warn: (text: string) => void;
 }
@@ -174,10 +176,12 @@ export class Spool implements BodyKeeper {
   private readNext(nowMs: number): void {
     const tenants = new Set<Tenant>();
     this.shortSinceMs = this.complete.size === 0 ? null : (this.shortSinceMs ?? nowMs);
+    const earlierBytes = UNWRITTEN_FACTOR * (this.host.disk?.unwrittenBytes ?? 0);
     for (const body of this.complete) {
       if (tenants.has(body.holder.tenant)) continue;
       const isFirst = tenants.add(body.holder.tenant).size === 1;
-      const isForced = isFirst && nowMs - this.shortSinceMs! > SLOW_MS + body.bytes / FORCED_BYTES_PER_MS;
+      const isForced =
+        isFirst && nowMs - this.shortSinceMs! > SLOW_MS + (earlierBytes + body.bytes) / FORCED_BYTES_PER_MS;
       if (!isForced && !this.hasRoomFor(body.bytes)) continue;
       if (isFirst) this.shortSinceMs = null;
       void this.read(body);

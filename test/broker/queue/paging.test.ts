@@ -167,6 +167,18 @@ test('publishers are paused once while too many bytes are unwritten, and resumed
   );
 });
 
+test('while the disk is behind, a large message pauses its publisher even in an idle queue, until it is written', () => {
+  const bench = new TestBench({ limits: { windowBytesMax: 1_000_000, unwrittenBytesMax: 100 } });
+  Object.defineProperty(bench.store, 'unwrittenBytes', { value: 1000 }); // of other queues
+  bench.queue.publish(messageOf(BODY), bench.publisher, 100);
+  assert.deepEqual(bench.publisher.flow, []);
+  bench.publish('x'.repeat(100_000), { isPersistent: true });
+  bench.turn();
+  assert.deepEqual(bench.publisher.flow, [false]);
+  bench.settle();
+  assert.deepEqual(bench.publisher.flow, [false, true]);
+});
+
 test('with fast consumers a queue pauses publishers instead of paging; when they stop, it pages and resumes', () => {
   const bench = new TestBench({ limits: { windowBytesMax: WINDOW } });
   const { consumer, holder } = bench.subscribe({ isAutoAck: true });

@@ -28,6 +28,9 @@ import type { QueueTypeRules } from '../settings/type-rules.ts';
 import { isExemptFromWork } from '../settings/work-settings.ts';
 import type { LengthLimits } from './length-limits.ts';
 
+/** A larger message pauses its publisher while the disk is behind, even in an idle queue: the next may go to another one. */
+const PAUSING_BYTES = 64 * 1024;
+
 /** The persistent messages of a queue, wherever they wait. */
 export class PersistentSum {
   count = 0;
@@ -102,6 +105,11 @@ export class Intake {
     return this.contents.readyAfterCommit?.first ?? this.nextPosition;
   }
 
+  private waitsForDisk(sink: PublishSink): boolean {
+    const { store, limits, deadLetters } = this.context;
+    return store.unwrittenBytes > limits.unwrittenBytesMax && !deadLetters.isOwn(sink);
+  }
+
   /** An ordinary queue leaves room for the parts of a large transient body, which a replicated log would need. */
   assignPosition(bodyBytes: number, isPersistent: boolean): number {
     if (this.positions !== null) return this.positions.placeOf(bodyBytes);
@@ -120,7 +128,7 @@ export class Intake {
     const { bodyBytes } = message;
     if (canRefusePublishes(contents.settings) && contents.boundPlanner?.isHandingOver === true)
       return PublishOutcome.moved;
-    if (contents.flow.isFull) this.pausePublisher(sink);
+    if (contents.flow.isFull || (bodyBytes > PAUSING_BYTES && this.waitsForDisk(sink))) this.pausePublisher(sink);
     if (deduplication?.holdsBack(message, sink, token) === true) return PublishOutcome.pending;
     if (message.isIdempotent && this.duplicates.has(message)) return this.duplicates.confirm(sink, token);
     if (deduplication !== null) {
