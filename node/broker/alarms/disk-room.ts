@@ -17,8 +17,8 @@ import type { Queue } from '../queue/queue.ts';
 const QUARTER_BYTES_MAX = 512 * 1024 * 1024;
 /** A nearly empty queue holds less than this fraction of its vhost's room. */
 const NEARLY_EMPTY_SHARE = 1 / 64;
-/** The vhosts that a report names, and its queues. A vhost whose large queues do not fit gets no room. */
-export const LISTED_MAX = 1000;
+/** The vhosts that a report names, and its queues. Large queues that do not fit share the room of their vhost. */
+export const LISTED_MAX = 10_000;
 
 export interface DiskSpace {
   /** Without the bytes that wait to be written. */
@@ -48,9 +48,8 @@ export function shareDisk({ freeBytes, limitBytes, isLow }: DiskSpace, holders: 
   const largeBytes = Math.max(roomAbove(1 / 2), NEARLY_EMPTY_SHARE * ofLarge);
   const largeQueues: number[] = [];
   const largeVhosts = vhosts.slice(-LISTED_MAX).map(({ name, queues }) => {
-    const large = queues.filter(({ bytes }) => bytes >= largeBytes);
-    if (ofLarge === 0 || largeQueues.length + large.length > LISTED_MAX) return { name, bytes: 0 };
-    largeQueues.push(...large.map(({ id }) => id));
+    const large = queues.filter(({ bytes }) => ofLarge > 0 && bytes >= largeBytes).sort((a, b) => b.bytes - a.bytes);
+    largeQueues.push(...large.slice(0, LISTED_MAX - largeQueues.length).map(({ id }) => id));
     return { name, bytes: ofLarge };
   });
   return { bytes: ofSmall, largeVhosts, largeQueues };
@@ -61,6 +60,7 @@ export class DiskAccount {
   private readonly read: () => DiskRoom | null;
   private readonly check: () => void;
   private room: DiskRoom | null = null;
+  private largeQueues = new Set<number>();
   private chargedBytes = 0;
   /** The charged queues, until they have answered. */
   private readonly charged = new Set<Queue>();
@@ -77,7 +77,7 @@ export class DiskAccount {
   roomFor({ definition }: Queue, isMove: boolean): number | null {
     const room = this.latest();
     if (room === null) return null;
-    if (!isMove && room.largeQueues.includes(definition.id)) return 0;
+    if (!isMove && this.largeQueues.has(definition.id)) return 0;
     let { bytes, largeVhosts } = room;
     for (let i = 0; i < largeVhosts.length; i++)
       if (largeVhosts[i]!.name === definition.vhost) ({ bytes } = largeVhosts[i]!);
@@ -96,6 +96,7 @@ export class DiskAccount {
     const room = this.read();
     if (room === this.room) return room;
     this.room = room;
+    this.largeQueues = new Set(room?.largeQueues);
     this.chargedBytes = 0;
     for (const queue of this.charged) {
       this.chargedBytes += queue.unansweredBytes!;

@@ -67,13 +67,20 @@ test('a limit that exceeds the free space by 1 GiB blocks everything', () => {
   assert.equal(shared(900 * GIB, 901 * GIB), null);
 });
 
-test('a vhost with too many large queues for a report has no room, and the others keep theirs', () => {
-  const many = Array.from({ length: LISTED_MAX + 1 }, (_, i) => ({ id: 10 + i, vhost: 'many', bytes: 100 }));
+test('a vhost with too many large queues for a report keeps its room, and its largest queues are named', () => {
+  const many = Array.from({ length: LISTED_MAX + 1 }, (_, i) => ({ id: 10 + i, vhost: 'many', bytes: 100 + i }));
   const largeVhosts = [
     { name: 'greedy', bytes: 40 },
-    { name: 'many', bytes: 0 },
+    { name: 'many', bytes: 40 },
   ];
-  assert.deepEqual(shared(380, 400, [...many, ...HOLDERS]), { bytes: 90, largeVhosts, largeQueues: [1] });
+  const largeQueues = [
+    1,
+    ...many
+      .slice(2)
+      .map(({ id }) => id)
+      .reverse(),
+  ];
+  assert.deepEqual(shared(380, 400, [...many, ...HOLDERS]), { bytes: 90, largeVhosts, largeQueues });
 });
 
 test('a message stays charged across reports until its queue has answered', () => {
