@@ -132,8 +132,11 @@ async function toWarren(move: StreamMove, stream: Stream, after: number): Promis
     bytes = 0;
     onProgress(moved, Math.max(0, messageCount - moved));
   };
+  const { alarms, peerAlarms, topology } = node.broker;
+  const isBlocked = (bytes: number): boolean =>
+    (alarms.reason ?? peerAlarms.reasonFor(topology.queuesById.get(stream.id) ?? null, 'mover', bytes, true)) !== null;
   for await (const piece of piecesAfter(move, after)) {
-    while (node.broker.alarms.reason !== null) await new Promise<void>((resolve) => task.after(ALARM_MS, resolve));
+    while (isBlocked(piece.bytes.length)) await new Promise<void>((resolve) => task.after(ALARM_MS, resolve));
     if (appends.length >= APPENDS_MAX || bytes >= APPENDED_BYTES) await confirm();
     appends.push(
       new Promise((done) => stream.append(piece, { onPublished: (_q, _t, it) => done(it), onFlow() {} }, 0)),
