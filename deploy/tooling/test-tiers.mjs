@@ -28,6 +28,7 @@ export const nightlyTests = [
   'crash/disk-full',
   'crash/repaired',
   'limits/unfinished-work',
+  'limits/unread-deliveries',
   'storage/reclaim/reclaim',
   'crash/damaged-tables',
   'crash/disk-full-start',

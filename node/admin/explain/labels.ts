@@ -80,6 +80,7 @@ const LABELS: Readonly<Record<Severity, Readonly<Record<string, string>>>> = {
     'dropped-rejected': 'Lost messages',
     'features-disabled': 'Upgrade open',
     'group-blocked': 'Slow',
+    'large-unread': 'Slow',
     'no-credit': 'No credit',
     'no-dead-letters': 'No dead letters',
     'no-effect': 'No effect',

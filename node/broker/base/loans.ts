@@ -18,6 +18,8 @@ export const LARGE_BYTES = 512 * 1024;
 const LOANS_MIN = 2;
 /** The time for which a borrower may keep a piece that others wait for, and the interval of that check. */
 const KEEP_MS = 1000;
+/** After this time, `explain` names a borrower that others wait for. */
+const SLOW_MS = 5000;
 /** The time that a socket gets for a piece of a stream, and for a message of a queue. Each byte adds to it. */
 const SEND_PIECE = { ms: 5000, bytesPerMs: 1000 };
 const SEND_MESSAGE = { ms: 60_000, bytesPerMs: 20 };
@@ -41,7 +43,7 @@ export interface LoansHost {
 }
 
 export interface Borrower<Piece> {
-  readonly connectionName?: string;
+  readonly connectionName?: string | undefined;
   /** True if the borrower has passed on a part of the piece, and its client takes no more. */
   readonly isSending?: boolean;
   /** @param piece null if it could not be loaded */
@@ -96,15 +98,27 @@ export class Loans<Piece = never> implements DeadlineItem {
 
   /**
    * Counts a large message until the returned function is called.
-   * @param client has no connection if the message is still at its queue, or on its way to another node
-   * @param key differs for messages that share no memory
+   * @param place `link` for a copy on another node
    */
-  keep(client: { vhost: string; connectionName?: string }, message: Message, key = blockOf(message)): () => void {
-    const borrower = { connectionName: client.connectionName ?? '', isSending: true };
-    const loan = this.join(borrower, client.vhost, key, message.bodyBytes, null);
+  keep(
+    { vhost, connectionName }: { vhost: string; connectionName?: string | undefined },
+    message: Message,
+    place: 'queue' | 'link' | 'socket' = 'socket',
+  ): () => void {
+    const borrower = { connectionName, isSending: place === 'socket' };
+    const loan = this.join(borrower, vhost, place === 'link' ? borrower : blockOf(message), message.bodyBytes, null);
     loan.borrowers.set(borrower, this.host.clock.monotonicMs());
-    if (loan.state === 'waiting') this.enter(loan, client.connectionName === undefined ? 'loaded' : 'foreign');
+    if (loan.state === 'waiting') this.enter(loan, borrower.isSending ? 'foreign' : 'loaded');
     return () => this.giveBack(borrower);
+  }
+
+  /** Returns the connections of a vhost that have not read a message for a while. */
+  slowReaders(vhost: string): string[] {
+    const [tenant, beforeMs] = [this.tenantOf(vhost), this.host.clock.monotonicMs() - SLOW_MS];
+    const slow = this.loanOf
+      .entries()
+      .filter(([one, loan]) => loan.tenant === tenant && loan.borrowers.get(one)! < beforeMs);
+    return [...new Set(slow.flatMap(([{ connectionName }]) => (connectionName ? [connectionName] : [])))];
   }
 
   isLent(message: Message): boolean {

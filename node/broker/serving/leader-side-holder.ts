@@ -159,9 +159,8 @@ export class LeaderSideHolder implements ConsumerSink, QueueReplySink {
   /** The copy of a large message on another node counts here, because only its queue can wait for room. */
   private sendCheckpoint(path: QueuePath, last: Message): void {
     const isCopied = last.bodyBytes > LARGE_BYTES && this.clients.carrier instanceof LinkCarrier;
-    const giveBack = isCopied
-      ? this.clients.context()?.output.keep({ vhost: this.queue.definition.vhost }, last, {})
-      : undefined;
+    const client = { vhost: this.queue.definition.vhost, connectionName: this.description?.connectionName };
+    const giveBack = isCopied ? this.clients.context()?.output.keep(client, last, 'link') : undefined;
     path.answers.onCheckpoint(this.remoteId, this.window.checkpoint(giveBack));
     this.updateFlow();
   }

@@ -47,6 +47,12 @@ const situations: readonly (readonly [what: string, Partial<QueueState>, finding
     `problem max-unacked,${SLOW}`,
     /"Stuck".*close-connection/,
   ],
+  [
+    'a large message behind unread ones',
+    { numbers: numbers({ ready: 1, slowReaders: ['X', 'Y'] }) },
+    'warning large-unread',
+    /connection Y has not read.*warrenctl close_connection \\"X/,
+  ],
   ['a busy group', { ...hot, ...holding(10) }, 'note group-blocked', /90 of them in group 'k'/],
   ['a stuck group', { ...hot, ...holding(90_000) }, `warning group-blocked,${SLOW}`, /close-connection/],
   [

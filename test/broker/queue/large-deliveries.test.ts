@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { ChannelCounters, type ClientConnection } from '../../../node/broker/front-end/front-end.ts';
 import { SettleOutcome, type SubscribeRequest } from '../../../node/broker/queue/queue.ts';
+import { ledQueueOf } from '../../../node/broker/stored/internal-queues.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { Scene } from '../stream/scene.ts';
@@ -20,14 +21,15 @@ class Worker extends Client {
   isClosed = false;
   readonly name: string;
   private settledCount = 0;
-  private readonly identity;
+  readonly identity;
   private readonly loans: (() => void)[] = [];
 
   constructor(world: World, name = 'q', options: Partial<SubscribeRequest> = { prefetch: 1 }) {
     super(world);
     this.name = name;
     this.identity = world.identity({ connectionName: `c${world.broker.nextHolderId()}` });
-    this.holder = this.subscribe(options, this.queue(name));
+    const description = { connectionName: this.identity.connectionName, channelNumber: 1, user: '', arguments: {} };
+    this.holder = this.subscribe({ ...options, description }, this.queue(name));
     const close = (): void => this.close();
     const connection = { identity: this.identity, close, channels: () => [this.channel] };
     world.broker.connections.add(connection as unknown as ClientConnection);
@@ -65,8 +67,12 @@ const times = <T>(count: number, make: (i: number) => T): T[] => Array.from({ le
 const countsOf = (workers: readonly Worker[]): string => workers.map(({ deliveries }) => deliveries.length).join('');
 
 /** The vhost has room for three large messages. */
-async function sceneWith(queues: Readonly<Record<string, readonly string[]>>, table: FieldTable = []): Promise<Scene> {
-  const scene = new Scene([], { sharedBytesMax: 6_500_000, windowBytesMax: 16_384 });
+async function sceneWith(
+  queues: Readonly<Record<string, readonly string[]>>,
+  table: FieldTable = [],
+  sharedBytesMax = 6_500_000,
+): Promise<Scene> {
+  const scene = new Scene([], { sharedBytesMax, windowBytesMax: 16_384 });
   for (const [name, bodies] of Object.entries(queues)) {
     scene.two.apply({
       type: 'declare-queue',
@@ -117,6 +123,22 @@ for (const node of ['a', 'b'] as const) {
       workers.slice(0, 2).map(({ isClosed }) => isClosed),
       [false, true],
     );
+  });
+
+  test(`on node ${node}, a vhost without room has two loans, and a third queue names their clients`, async () => {
+    const scene = await sceneWith({ one: [LARGE], two: [LARGE], three: [LARGE] }, [], 100_000);
+    const workers = ['one', 'two', 'three'].map((name) => new Worker(scene.two[node], name));
+    const { dispatcher } = ledQueueOf(scene.two.a.broker.topology.vhosts.get('/')!.queues.get('three')!.queue)!;
+    await scene.pass(2);
+    assert.deepEqual([countsOf(workers), dispatcher.large?.waitsFor], ['110', []]);
+    await scene.pass(5);
+    assert.deepEqual(
+      dispatcher.large?.waitsFor,
+      workers.slice(0, 2).map(({ identity }) => identity.connectionName),
+    );
+    workers[0]!.close();
+    await scene.settle();
+    assert.deepEqual([countsOf(workers), dispatcher.large?.waitsFor], ['111', []]);
   });
 
   test(`on node ${node}, what busy workers have prefetched leaves room for the idle ones`, async () => {

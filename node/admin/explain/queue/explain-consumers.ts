@@ -34,6 +34,7 @@ const rules: readonly Rule[] = [
   unaffected,
   taken,
   noConsumers,
+  slowReaders,
   stalled,
   nearTimeout,
   slow,
@@ -103,6 +104,14 @@ function noConsumers(queue: QueueState): Finding | null {
   // Consumers are absent for a moment whenever their application restarts.
   const finding = (numbers?.oldestReadyMs ?? SLOW_MS) < SLOW_MS ? warning : problem;
   return finding('no-consumers', text, [], START_CONSUMER);
+}
+
+function slowReaders({ numbers }: QueueState): Finding | null {
+  if (!numbers?.slowReaders?.length) return null;
+  const text = 'The next message is large, and waits until other clients of this vhost have read their large messages.';
+  const evidence = numbers.slowReaders.slice(0, 5).map((name) => `connection ${name} has not read its message`);
+  const advice = `If they are not just busy, close them: warrenctl close_connection "${numbers.slowReaders[0]}" "does not read". That loses deliveries without acknowledgements.`;
+  return warning('large-unread', text, evidence, advice);
 }
 
 function isAtPrefetch({ isAutoAck, prefetch, unsettled }: ConsumerState): boolean {
@@ -228,7 +237,7 @@ function singleActive({ settings, consumers }: QueueState, active: readonly Cons
 
 function delivering({ numbers }: QueueState, active: readonly ConsumerState[]): Finding | null {
   const free = active.filter(canTake);
-  if (free.length === 0 || numbers === null) return null;
+  if (free.length === 0 || numbers === null || numbers.slowReaders?.length) return null;
   if (numbers.ready > 0 && deliverableOf(numbers) === 0) return null; // `explainWork` gives the reason
   const text = `${count(free.length, 'consumer')} can take messages; ${numbers.ready} ${numbers.ready === 1 ? 'is' : 'are'} ready.`;
   return note('delivering', text);

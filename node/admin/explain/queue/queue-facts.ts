@@ -46,6 +46,7 @@ export const numberColumns = [
   'taken',
   'work',
   'dead_letters_wait_for',
+  'large_message_waits_for',
 ] as const;
 
 export const consumerStateColumns = [
@@ -144,7 +145,7 @@ function limitPolicyOf(queue: QueueDefinition, policies: EffectivePolicy, key: s
 
 function numbersOf(row: NumberRow): QueueNumbers {
   const { drops, taken, work, requeue_loop: loop, dead_letters_wait_for: deadLettersWaitFor } = row;
-  const { oldest_ready_ms: oldestReadyMs, first_offset: firstOffset } = row;
+  const { oldest_ready_ms: oldestReadyMs, first_offset: firstOffset, large_message_waits_for: readers } = row;
   const totals = {
     published: Number(row.total_published),
     acknowledged: Number(row.total_acknowledged),
@@ -163,6 +164,7 @@ function numbersOf(row: NumberRow): QueueNumbers {
     ...(isObject(taken) && { taken: taken as TakenStatus }), // the same
     ...(isObject(work) && { work: work as WorkStatus }), // the same
     ...(typeof deadLettersWaitFor === 'string' && { deadLettersWaitFor }),
+    ...(Array.isArray(readers) && { slowReaders: readers.map(String) }),
     state: String(row.state),
     totals,
   };

@@ -44,6 +44,8 @@ export interface QueueNumbers {
   readonly requeueLoop?: RequeueLoop;
   readonly taken?: TakenStatus;
   readonly deadLettersWaitFor?: string;
+  /** The connections whose unread messages keep a large one of this queue waiting. */
+  readonly slowReaders?: readonly string[];
   readonly work?: WorkStatus;
   /** running, flow, paused, minority, {syncing, N} or unsynchronised, as in `list_queues`. */
   readonly state: string;

@@ -41,9 +41,14 @@ export class LargeDeliveries implements Borrower<never> {
     return false;
   }
 
+  /** The connections that keep the next message waiting. */
+  get waitsFor(): string[] {
+    return this.next === null ? [] : this.loans.slowReaders(this.queue.definition.vhost);
+  }
+
   /** Counts a message until the result is called. Its receiver then keeps the loan. */
   lend(message: Message): () => void {
-    const giveBack = this.loans.keep({ vhost: this.queue.definition.vhost }, message);
+    const giveBack = this.loans.keep(this.queue.definition, message, 'queue');
     this.forget();
     return giveBack;
   }
