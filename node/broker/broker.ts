@@ -27,7 +27,7 @@ import { DeadlineHeap } from './base/deadlines.ts';
 import type { Limits } from './base/limits.ts';
 import { Loans } from './base/loans.ts';
 import { Refusal } from './base/refusal.ts';
-import { NodeShares } from './base/shares.ts';
+import { NodeShares, Share } from './base/shares.ts';
 import { DeadLetterPublisher } from './dead-letter/dead-letter.ts';
 import { createFaultLog } from './exchange/fault-log.ts';
 import type { TopicRights } from './exchange/matches.ts';
@@ -155,6 +155,8 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   /** The account of all loans. */
   readonly lent: NodeShares;
   readonly output: Loans;
+  /** The budget of the buffers between logs and sockets. Each kind is a holder, and only gets slower without room. */
+  readonly transit: Share;
   readonly caches: CacheBudget;
   readonly churn = new Churn();
   readonly meters = new BrokerMeters();
@@ -204,6 +206,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     this.lent = new NodeShares(limits.sharedBytesMax);
     const lender = { clock, deadlines, shares: this.lent, connections: this.connections };
     this.output = new Loans(lender);
+    this.transit = new Share(null, 0.75 * limits.sharedBytesMax);
     this.gates = { clock, turn, deadlines, memory: this.waitingMemory };
     const wideFanout = new WideFanout(this.gates);
     const windDown = new WindDown(this.gates, wideFanout, () => this.queueClients());
@@ -255,7 +258,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       deadlines,
       firstReads: new FirstReads(),
       hashSeed,
-      streamReads: new ReadBudget(lender, turn),
+      streamReads: new ReadBudget(lender, this.transit, turn),
       output: this.output,
       largeReads: new Loans(lender),
       shares: this.shares,
@@ -330,6 +333,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       publisherIdOf: (id, life) => publisherIdOf(metadata.view.get('nodes', id), life),
       deadlines: this.deadlines,
       output: this.output,
+      transit: this.transit,
       monotonicMs: () => clock.monotonicMs(),
       pausedMsSince: (sinceMs) => pausedMs(clock, sinceMs),
       findQueue: (queueId) => this.leaderSideOf(queueId),

@@ -13,8 +13,9 @@ import type { Stranger } from '../../cluster/transport/stranger.ts';
 import { writeSocket } from '../../cluster/transport/write-socket.ts';
 import type { CertificateNames } from '../../proto/x509/certificate-names.ts';
 import { accessHostOf } from '../access/loopback.ts';
+import type { Share } from '../broker/base/shares.ts';
 import type { TlsStatus } from '../broker/front-end/front-end.ts';
-import { type LargeReads, Reading, type ReadTaker } from './input/reading.ts';
+import { Reading, type ReadTaker } from './input/reading.ts';
 import { type TlsSession, tlsSessionOf } from './tls/tls-session.ts';
 
 export interface SocketListener {
@@ -136,7 +137,7 @@ export class TcpClientSocket extends SocketTransport implements ClientSocket, Re
    * @param accepted a paused socket, of which this object takes ownership
    * @param onGone called once, as soon as the file descriptor is closed
    */
-  constructor(accepted: Socket, ends: ConnectionEnds, onGone: () => void, largeReads?: LargeReads) {
+  constructor(accepted: Socket, ends: ConnectionEnds, onGone: () => void, largeReads?: Share) {
     super(ends, tlsSessionOf(accepted));
     this.socket = accepted;
     this.onGone = onGone;

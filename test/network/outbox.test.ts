@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Share } from '../../node/broker/base/shares.ts';
 import {
   BufferPool,
   LARGE_BUFFER_BYTES,
@@ -178,7 +179,8 @@ test('deliveries pause once above the high-water mark, and resume at half of it'
 });
 
 test('while other sockets have taken the room for output, a socket pauses early, and goes on when it has sent', () => {
-  const pool = new BufferPool(new FakeTimers(), HIGH_WATER_BYTES);
+  const transit = new Share(null, HIGH_WATER_BYTES);
+  const pool = new BufferPool(new FakeTimers(), transit);
   const [stuck, { turns, outbox }] = [outboxWith(pool), outboxWith(pool)];
   const flows = (): boolean[] => {
     outbox.append(Buffer.alloc(CONTROL_HIGH_WATER_BYTES / SHORT_DIVISOR + 1));
@@ -189,10 +191,11 @@ test('while other sockets have taken the room for output, a socket pauses early,
   };
   stuck.outbox.appendContent(Buffer.alloc(2 * HIGH_WATER_BYTES), 0, 2 * HIGH_WATER_BYTES);
   assert.deepEqual(flows(), [false, false]);
+  assert.ok(pool.largeReads.roomBytes > 0, 'reads do not pay for the excess');
   stuck.outbox.close();
   stuck.turns.endAll();
   assert.deepEqual(flows(), [true, true]);
-  assert.equal(pool.outputRoomBytes, HIGH_WATER_BYTES);
+  assert.equal(transit.roomBytes, HIGH_WATER_BYTES);
 });
 
 test('too many answers cause an overflow that is reported once, but large content causes none', () => {

@@ -1,6 +1,6 @@
 /**
- * Memory that a node has already accepted from clients. It is charged to the account (shares.ts) only as far as the share
- * of its vhost has room, so that no other vhost pays for the excess.
+ * Memory that a node has already taken. It is charged (shares.ts) only as far as its share has room, so that no other
+ * holder pays for the excess.
  */
 import { Share } from './shares.ts';
 
@@ -8,12 +8,12 @@ export class Claim {
   bytes = 0;
   private readonly share: Share;
 
-  constructor(vhost: Share) {
-    this.share = new Share(vhost);
+  constructor(owner: Share) {
+    this.share = new Share(owner);
   }
 
   get isBeyondShare(): boolean {
-    return this.bytes - this.share.bytes > Math.max(0, this.share.roomBytes);
+    return this.bytes > this.share.bytes && this.bytes - this.share.bytes > this.share.roomBytes;
   }
 
   /** Returns the change of the account. @param bytes negative to release memory */

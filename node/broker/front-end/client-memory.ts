@@ -15,9 +15,6 @@ import type { NodeShares, Share } from '../base/shares.ts';
 /** The connections of each vhost may hold this much input, whatever the others do. */
 const SPARE_BYTES_MIN = 1024 * 1024;
 
-/** The part of the account that allows one socket to have large reads. While it is paused, it keeps up to half of that. */
-const BYTES_PER_READER = 512 * 1024;
-
 type Use = 'kept' | 'input' | 'file';
 type Measure = 'kept' | 'bytes' | 'file';
 type ClientLimits = Pick<Limits, 'sharedBytesMax' | 'clientBytesMax' | 'messageBytesMax'>;
@@ -48,10 +45,7 @@ export class Tenant extends Tally {
 }
 
 export class ClientMemory extends Tally {
-  readonly limits: ClientLimits;
-  /** The sockets that have large reads (node/network/input/reading.ts). */
-  readerCount = 0;
-  readonly readersMax: number;
+  private readonly limits: ClientLimits;
   private readonly shares: NodeShares;
   private readonly tenants = new WeakMap<Share, Tenant>();
   private readonly holders = new Set<MemoryHolder>();
@@ -61,7 +55,6 @@ export class ClientMemory extends Tally {
     super();
     this.shares = shares;
     this.limits = limits;
-    this.readersMax = limits.sharedBytesMax / BYTES_PER_READER;
   }
 
   get bytesMax(): number {

@@ -2,6 +2,7 @@
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Deadlines } from '../base/deadlines.ts';
 import type { Loans } from '../base/loans.ts';
+import type { Share } from '../base/shares.ts';
 import type { Carrier } from '../calls/carrier.ts';
 import type { Leadership } from '../leadership/leadership.ts';
 import type { Leaderships } from '../leadership/leaderships.ts';
@@ -20,6 +21,7 @@ export interface LeaderSidePeerContext {
   onReply(message: Message): void;
   readonly deadlines: Deadlines;
   readonly output: Loans;
+  readonly transit: Share;
   monotonicMs(): number;
   /** See `Clock`. */
   pausedMsSince?(monotonicMs: number): number;

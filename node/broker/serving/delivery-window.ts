@@ -17,6 +17,7 @@
 import { PEER_QUEUE_REST_BYTES } from '../../../cluster/peer-network.ts';
 import { invariant, isChecking } from '../../../proto/base/invariant.ts';
 import { NUMBER_MAX } from '../../../proto/peer/queue-frames.ts';
+import type { Claim } from '../base/claim.ts';
 
 /** Bytes of deliveries between two checkpoints. */
 const CHECKPOINT_BYTES = 256 * 1024;
@@ -26,13 +27,9 @@ export const SHARED_BYTES_MAX = 32 * 1024 * 1024;
 /** A link with this much queued does not run empty. The rounds of large messages stay below it. */
 export const LINK_BUSY_BYTES = 2 * PEER_QUEUE_REST_BYTES;
 
-/** The sum of the windows of one node's consumers. */
-export interface SharedWindow {
-  unreadBytes: number;
-}
-
 export class DeliveryWindow {
-  private readonly shared: SharedWindow;
+  /** The sum of the windows of one node's consumers. */
+  private readonly shared: Claim;
   private unmarkedBytes = 0;
   /** The last checkpoint that was sent. After `NUMBER_MAX` follows 1, because 0 stands for none. */
   private sent = 0;
@@ -40,16 +37,17 @@ export class DeliveryWindow {
   private unreadBytes = 0;
   private readonly loans: { readonly checkpoint: number; giveBack(): void }[] = [];
 
-  constructor(shared: SharedWindow) {
+  constructor(shared: Claim) {
     this.shared = shared;
   }
 
   /** A closed window has checkpoints in transit. @param queuedBytes the size of the link's send queue */
   isOpen(queuedBytes: number): boolean {
     const bytes = this.unreadBytes;
-    const sharedBytes = this.shared.unreadBytes;
+    const sharedBytes = this.shared.bytes;
     if (bytes < WINDOW_BYTES_MIN) return true;
-    return bytes < SHARED_BYTES_MAX - sharedBytes && (queuedBytes < LINK_BUSY_BYTES || 2 * sharedBytes < queuedBytes);
+    if (bytes >= SHARED_BYTES_MAX - sharedBytes || this.shared.isBeyondShare) return false;
+    return queuedBytes < LINK_BUSY_BYTES || 2 * sharedBytes < queuedBytes;
   }
 
   /** Counts a delivery. Returns true if a checkpoint is due. Hot path. */
@@ -62,7 +60,7 @@ export class DeliveryWindow {
   checkpoint(giveBack?: () => void): number {
     const bytes = this.unmarkedBytes;
     this.unmarkedBytes = 0;
-    this.shared.unreadBytes += bytes;
+    this.shared.add(bytes);
     this.unreadBytes += bytes;
     this.sent += this.sent + bytes > NUMBER_MAX ? bytes - NUMBER_MAX : bytes;
     if (giveBack !== undefined) this.loans.push({ checkpoint: this.sent, giveBack });
@@ -76,8 +74,8 @@ export class DeliveryWindow {
     while (loans.length > 0 && this.bytesAfter(loans[0]!.checkpoint) >= laterBytes) loans.shift()!.giveBack();
     const bytes = Math.max(0, this.unreadBytes - laterBytes);
     this.unreadBytes -= bytes;
-    this.shared.unreadBytes -= bytes;
-    if (isChecking) invariant(this.shared.unreadBytes >= this.unreadBytes, 'the shared window includes each window');
+    this.shared.add(-bytes);
+    if (isChecking) invariant(this.shared.bytes >= this.unreadBytes, 'the shared window includes each window');
   }
 
   private bytesAfter(checkpoint: number): number {

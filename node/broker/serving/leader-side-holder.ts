@@ -5,6 +5,7 @@ import { invariant, isChecking } from '../../../proto/base/invariant.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { HeldMessage } from '../../../proto/peer/queue-frames.ts';
+import type { Claim } from '../base/claim.ts';
 import { LARGE_BYTES, type Loans } from '../base/loans.ts';
 import type { Carrier, QueuePath } from '../calls/carrier.ts';
 import { LinkCarrier } from '../calls/link-carrier.ts';
@@ -23,10 +24,11 @@ import {
   SettleOutcome,
   type SubscribeRequest,
 } from '../queue/queue.ts';
-import { DeliveryWindow, type SharedWindow } from './delivery-window.ts';
+import { DeliveryWindow } from './delivery-window.ts';
 
 /** The client's node. */
-export interface LeaderSideClients extends SharedWindow {
+export interface LeaderSideClients {
+  readonly windows: Claim;
   readonly carrier: Carrier | null;
   /** Whether deliveries without acknowledgement are kept until the node settles them (rule kept-delivery). */
   readonly settlesOnArrival: boolean;
@@ -67,7 +69,7 @@ export class LeaderSideHolder implements ConsumerSink, QueueReplySink {
 
   constructor(clients: LeaderSideClients, remoteId: number, localId: HolderId, queue: LiveQueue) {
     this.clients = clients;
-    this.window = new DeliveryWindow(clients);
+    this.window = new DeliveryWindow(clients.windows);
     this.remoteId = remoteId;
     this.localId = localId;
     this.queue = queue;

@@ -21,6 +21,7 @@ import {
   type SubscribeFields,
 } from '../../../proto/peer/queue-frames.ts';
 import type { RefusedCall } from '../../../proto/peer/refused-call.ts';
+import { Claim } from '../base/claim.ts';
 import type { Refusal } from '../base/refusal.ts';
 import type { Carrier } from '../calls/carrier.ts';
 import { Loopback } from '../calls/loopback.ts';
@@ -42,7 +43,6 @@ export class LeaderSidePeer implements QueueRequestHandler, ClientNode, HoldingN
   readonly nodeId: string;
   readonly incarnation: number;
   carrier: Carrier | null = null;
-  unreadBytes = 0;
   /** For the log of long steps. */
   lastQueueId = 0;
   readonly context: () => LeaderSidePeerContext | null;
@@ -52,11 +52,17 @@ export class LeaderSidePeer implements QueueRequestHandler, ClientNode, HoldingN
   private readonly gaps = new LinkGaps(this, () => this.holders.dropAll());
   private questions = new LinkQuestions(this);
   private knownPublisherId = 0;
+  private knownWindows: Claim | null = null;
 
   constructor(context: () => LeaderSidePeerContext | null, nodeId: string, incarnation: number) {
     this.context = context;
     this.nodeId = nodeId;
     this.incarnation = incarnation;
+  }
+
+  get windows(): Claim {
+    this.knownWindows ??= new Claim(this.context()!.transit); // a holder needs a broker that serves
+    return this.knownWindows;
   }
 
   get holderCount(): number {

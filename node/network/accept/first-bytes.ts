@@ -21,7 +21,7 @@ const REFUSAL_LINGER_MS = 1000;
 
 /** Returns an acceptor that serves each connection with the protocol that its first bytes name. */
 export function protocolAcceptor(protocols: readonly Protocol[], context: FrontEndContext): Acceptor {
-  return streamAcceptor(context.broker.clientMemory, (socket) => FirstBytes.take(socket, protocols, context));
+  return streamAcceptor(context.buffers.largeReads, (socket) => FirstBytes.take(socket, protocols, context));
 }
 
 export class FirstBytes implements SocketListener, PendingHandshake {

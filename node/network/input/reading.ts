@@ -7,14 +7,15 @@
  * By default, Node.js allocates 64 KiB for each read, and every 64 MiB of such buffers trigger a garbage collection.
  * Most reads are small, so copying them from a shared buffer is cheaper. Large bodies are copied in any case.
  *
- * A connection that is paused keeps its last read. So only a limited number of sockets have large reads. The others leave
- * their input in the kernel. Half of that number is reserved for sockets that fill a small read.
+ * A connection that is paused keeps its last read. So a socket needs room for the largest one, or else it leaves its
+ * input in the kernel. Two thirds of that room are reserved for sockets that fill a small read.
  */
 
 import type { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
 import { type ReadTarget, readInto } from '../../../cluster/transport/peer/socket/read-into.ts';
 import { poison } from '../../../proto/base/bytes/poison.ts';
+import { Share } from '../../broker/base/shares.ts';
 
 export interface ReadTaker {
   onData(chunk: Buffer): void;
@@ -22,12 +23,6 @@ export interface ReadTaker {
   borrow(chunk: Buffer): boolean;
   /** True while the taker does not process its input. */
   readonly isKeeping?: boolean;
-}
-
-export interface LargeReads {
-  /** The number of sockets of a node that have large reads. */
-  readerCount: number;
-  readonly readersMax: number;
 }
 
 export const SMALL_READ_BYTES = 4 * 1024;
@@ -44,14 +39,14 @@ const sharedSmall = shared.subarray(0, SMALL_READ_BYTES);
 export class Reading implements ReadTarget {
   private readonly socket: Socket;
   private readonly taker: ReadTaker;
-  private readonly large: LargeReads;
+  private readonly large: Share;
   private next: Buffer = sharedSmall;
 
   /**
    * Starts reading from a socket and passes its bytes to `taker`.
    * @param socket from a server with `pauseOnConnect`
    */
-  constructor(socket: Socket, taker: ReadTaker, large: LargeReads = { readerCount: 0, readersMax: 1 }) {
+  constructor(socket: Socket, taker: ReadTaker, large = new Share(null)) {
     this.socket = socket;
     this.taker = taker;
     this.large = large;
@@ -71,10 +66,10 @@ export class Reading implements ReadTarget {
     const { taker, large, socket } = this;
     const chunk = read.subarray(0, bytes);
     const isBusy = bytes >= SMALL_READ_BYTES;
-    if (!this.isLarge && large.readerCount < large.readersMax / (isBusy ? 1 : 2)) {
-      large.readerCount++;
+    if (!this.isLarge && large.roomBytes > LENT_READ_BYTES + (isBusy ? 0 : 2 * large.bytes)) {
+      large.add(LENT_READ_BYTES);
       this.next = sharedForAll;
-    } else if (!isBusy && large.readerCount > large.readersMax / 2 && taker.isKeeping !== true) this.end();
+    } else if (!isBusy && large.roomBytes < 2 * large.bytes && taker.isKeeping !== true) this.end();
     const isLent = taker.borrow(chunk);
     if (isLent) poison(chunk);
     else taker.onData(read.buffer !== shared.buffer && bytes * 2 >= read.length ? chunk : copyOf(chunk));
@@ -86,7 +81,7 @@ export class Reading implements ReadTarget {
 
   /** Ends the large reads. Call it when the socket has closed. */
   end(): void {
-    if (this.isLarge) this.large.readerCount--;
+    if (this.isLarge) this.large.add(-LENT_READ_BYTES);
     this.next = sharedSmall;
   }
 }

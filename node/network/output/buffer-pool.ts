@@ -11,6 +11,8 @@ import { poison } from '../../../proto/base/bytes/poison.ts';
 import type { Cache } from '../../../proto/base/collections/cache-budget.ts';
 import { TAIL_PART_BYTES } from '../../../proto/entry/message.ts';
 import type { TimerHandle, Timers } from '../../base/timers.ts';
+import { Claim } from '../../broker/base/claim.ts';
+import { Share } from '../../broker/base/shares.ts';
 
 export const SMALL_BUFFER_BYTES = 4 * 1024;
 export const MEDIUM_BUFFER_BYTES = 32 * 1024;
@@ -26,8 +28,9 @@ export const PART_BUFFERS_KEPT = 512;
 export const PARTS_KEPT_MS = 1000;
 
 export class BufferPool implements Cache {
-  /** How much the unsent output of all sockets may still grow. While it is negative, each socket gets less (outbox.ts). */
-  outputRoomBytes: number;
+  /** The unsent output of all sockets (outbox.ts), and what paused ones could keep of their large reads (reading.ts). */
+  readonly output: Claim;
+  readonly largeReads: Share;
   private readonly timers: Timers;
   private readonly small: Buffer[] = [];
   private readonly medium: Buffer[] = [];
@@ -37,8 +40,9 @@ export class BufferPool implements Cache {
   private partsUnwanted = 0;
   private timer: TimerHandle | null = null;
 
-  constructor(timers: Timers, outputBytesMax = 2 ** 30) {
-    this.outputRoomBytes = outputBytesMax;
+  constructor(timers: Timers, transit = new Share(null, 2 ** 30)) {
+    this.output = new Claim(transit);
+    this.largeReads = new Share(transit);
     this.timers = timers;
   }
 

@@ -225,7 +225,7 @@ export class Outbox implements Flushable {
     for (const buffer of this.used) this.pool.give(buffer);
     if (this.calls !== null) for (const call of this.calls) call();
     this.unsentBytes -= this.pendingBytes;
-    this.pool.outputRoomBytes += this.memoryBytes;
+    this.pool.output.add(-this.memoryBytes);
     this.controlBytes -= this.pendingControlBytes;
   }
 
@@ -236,7 +236,7 @@ export class Outbox implements Flushable {
     for (let i = 0; i < flight.buffers.length; i++) this.pool.give(flight.buffers[i]!);
     if (flight.calls !== null) for (const call of flight.calls) call();
     this.unsentBytes -= flight.bytes;
-    this.pool.outputRoomBytes += flight.memoryBytes;
+    this.pool.output.add(-flight.memoryBytes);
     this.controlBytes -= flight.controlBytes;
     if (this.isFlushDue) this.turn.markDirty(this);
     if (
@@ -262,11 +262,11 @@ export class Outbox implements Flushable {
 
   private charge(bytes: number): void {
     this.memoryBytes += bytes;
-    this.pool.outputRoomBytes -= bytes;
+    this.pool.output.add(bytes);
   }
 
   private isAbove(bytes: number, markBytes: number): boolean {
-    return bytes > (this.pool.outputRoomBytes < 0 ? markBytes / SHORT_DIVISOR : markBytes);
+    return bytes > markBytes || (bytes > markBytes / SHORT_DIVISOR && this.pool.output.isBeyondShare);
   }
 
   private sealPiece(): void {
@@ -279,7 +279,7 @@ export class Outbox implements Flushable {
     if (this.buffer.length > 0) this.used.push(this.buffer);
     const copiedBytes = this.pendingBytes - this.borrowedBytes + bytes;
     const expectedBytes = Math.min(Math.max(this.lastCopiedBytes, copiedBytes), LARGE_BUFFER_BYTES);
-    this.buffer = this.pool.take(this.pool.outputRoomBytes < 0 ? bytes : Math.max(bytes, expectedBytes));
+    this.buffer = this.pool.take(this.pool.output.isBeyondShare ? bytes : Math.max(bytes, expectedBytes));
     this.charge(this.buffer.length);
     this.at = 0;
     this.pieceStart = 0;

@@ -106,7 +106,7 @@ export class PluginPort {
     }
     const serve = (socket: ClientSocket): void => service.serve(socket);
     if (this.plan.webSocket === null) {
-      this.acceptor ??= streamAcceptor(this.context.broker.clientMemory, serve);
+      this.acceptor ??= streamAcceptor(this.context.buffers.largeReads, serve);
     } else {
       const { WebSocketAcceptor } = await import('../websocket/websocket-acceptor.ts');
       this.acceptor ??= new WebSocketAcceptor(

@@ -1,7 +1,9 @@
 /** The ids and counts that nodes exchange about a queue, at their edges (test/counters.md). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Claim } from '../../../node/broker/base/claim.ts';
 import { Refusal } from '../../../node/broker/base/refusal.ts';
+import { Share } from '../../../node/broker/base/shares.ts';
 import { DeliveryWindow } from '../../../node/broker/serving/delivery-window.ts';
 import { publisherIdOf } from '../../../node/broker/serving/publisher-id.ts';
 import { BOUND_ID_MIN } from '../../../proto/entry/message.ts';
@@ -43,7 +45,7 @@ test('a channel uses up no publisher id, and removes that of a former queue', ()
 });
 
 test('checkpoints wrap within the numbers of a frame, and free exactly their bytes', () => {
-  const shared = { unreadBytes: 0 };
+  const shared = new Claim(new Share(null));
   const window = new DeliveryWindow(shared);
   const send = (bytes: number): number => {
     window.add(bytes);
@@ -54,7 +56,7 @@ test('checkpoints wrap within the numbers of a frame, and free exactly their byt
   assert.deepEqual(checkpoints, [NUMBER_MAX - 200, NUMBER_MAX, 400]);
   const left = [...checkpoints, checkpoints[0]].map((checkpoint) => {
     window.release(checkpoint);
-    return shared.unreadBytes;
+    return shared.bytes;
   });
   assert.deepEqual(left, [600, 400, 0, 0]);
 });

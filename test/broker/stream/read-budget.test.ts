@@ -3,9 +3,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { Loans } from '../../../node/broker/base/loans.ts';
+import { Share } from '../../../node/broker/base/shares.ts';
 import type { ClientConnection } from '../../../node/broker/front-end/front-end.ts';
 import type { ConsumerSink, SubscribeRequest } from '../../../node/broker/queue/queue.ts';
-import { ReadBudget, WINDOW_BYTES_MIN, WINDOWS_BYTES_MAX } from '../../../node/broker/stream/read-budget.ts';
+import { ReadBudget, WINDOW_BYTES_MIN } from '../../../node/broker/stream/read-budget.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { subEntry } from '../../plugins/stream/raw-client.ts';
 import { Client } from '../support/client.ts';
@@ -152,12 +153,18 @@ test('a filter passes over a large chunk without fetching it', async () => {
 
 test('the windows of all readers stay within their limit, and the room of a closed one returns', () => {
   const { clock, connections, shares, turn } = new Scene().two.a.broker;
-  const budget = new ReadBudget({ clock, connections, shares, deadlines: { set() {} } }, turn);
+  const transit = new Share(null, 32_000_000);
+  const budget = new ReadBudget({ clock, connections, shares, deadlines: { set() {} } }, transit, turn);
   const grown = (): number => times(10, String).reduce((bytes) => budget.resize(bytes, 2 * bytes), WINDOW_BYTES_MIN);
   const windows = times(1000, grown);
-  assert.ok(windows.reduce((sum, bytes) => sum + bytes - WINDOW_BYTES_MIN, 0) <= WINDOWS_BYTES_MAX);
+  assert.equal(
+    windows.reduce((sum, bytes) => sum + bytes - WINDOW_BYTES_MIN, 0),
+    transit.bytes,
+  );
+  assert.ok(transit.roomBytes >= 4_000_000, 'an eighth remains for the other buffers');
   assert.equal(windows.at(-1), WINDOW_BYTES_MIN);
-  for (const bytes of windows) budget.resize(bytes, 0);
+  new Share(transit).add(transit.roomBytes);
+  for (const bytes of windows) assert.equal(budget.resize(bytes, 0), WINDOW_BYTES_MIN);
   assert.equal(grown(), 4 * 1024 * 1024);
 });
 

@@ -8,7 +8,7 @@ import type { FeatureName } from '../../../cluster/metadata/features.ts';
 import type { DeadlineItem, Deadlines } from '../../../node/broker/base/deadlines.ts';
 import type { Limits } from '../../../node/broker/base/limits.ts';
 import { Loans } from '../../../node/broker/base/loans.ts';
-import { NodeShares } from '../../../node/broker/base/shares.ts';
+import { NodeShares, Share } from '../../../node/broker/base/shares.ts';
 import { BrokerMeters } from '../../../node/broker/meters/broker-meters.ts';
 import type { DeathReason } from '../../../node/broker/meters/drops.ts';
 import type { DeadLetter, DeadLetterSink, DeadLetters, QueueOwner } from '../../../node/broker/queue/context.ts';
@@ -284,7 +284,7 @@ export class TestBench {
       meters: new BrokerMeters(),
       firstReads,
       hashSeed: 1,
-      streamReads: new ReadBudget(lender, turn),
+      streamReads: new ReadBudget(lender, new Share(null), turn),
       output: new Loans(lender),
       largeReads: new Loans(lender),
       shares: new NodeShares(limits.sharedBytesMax),
