@@ -25,6 +25,9 @@ const SEND_PIECE = { ms: 5000, bytesPerMs: 1000 };
 const SEND_MESSAGE = { ms: 60_000, bytesPerMs: 20 };
 const NOT_YET = Number.POSITIVE_INFINITY;
 
+type Receiver = { readonly vhost: string; readonly connectionName?: string | undefined };
+/** Where a message is. `link` stands for a copy on another node. */
+type Place = 'queue' | 'link' | 'socket';
 type Deliveries = Record<'deliver' | 'deliverNoAck' | 'get' | 'getNoAck' | 'returned', number>;
 
 interface Client {
@@ -79,6 +82,7 @@ export class Loans<Piece = never> implements DeadlineItem {
   private readonly tenants = new WeakMap<Share, Tenant<Piece>>();
   private readonly loans = new Map<unknown, Loan<Piece>>();
   private readonly loanOf = new Map<Borrower<Piece>, Loan<Piece>>();
+  private readonly slow = new Map<Tenant<Piece>, Set<string>>();
 
   constructor(host: LoansHost) {
     this.host = host;
@@ -96,15 +100,8 @@ export class Loans<Piece = never> implements DeadlineItem {
     this.admit(loan.tenant);
   }
 
-  /**
-   * Counts a large message until the returned function is called.
-   * @param place `link` for a copy on another node
-   */
-  keep(
-    { vhost, connectionName }: { vhost: string; connectionName?: string | undefined },
-    message: Message,
-    place: 'queue' | 'link' | 'socket' = 'socket',
-  ): () => void {
+  /** Counts a large message until the returned function is called. */
+  keep({ vhost, connectionName }: Receiver, message: Message, place: Place = 'socket'): () => void {
     const borrower = { connectionName, isSending: place === 'socket' };
     const loan = this.join(borrower, vhost, place === 'link' ? borrower : blockOf(message), message.bodyBytes, null);
     loan.borrowers.set(borrower, this.host.clock.monotonicMs());
@@ -114,11 +111,7 @@ export class Loans<Piece = never> implements DeadlineItem {
 
   /** Returns the connections of a vhost that have not read a message for a while. */
   slowReaders(vhost: string): string[] {
-    const [tenant, beforeMs] = [this.tenantOf(vhost), this.host.clock.monotonicMs() - SLOW_MS];
-    const slow = this.loanOf
-      .entries()
-      .filter(([one, loan]) => loan.tenant === tenant && loan.borrowers.get(one)! < beforeMs);
-    return [...new Set(slow.flatMap(([{ connectionName }]) => (connectionName ? [connectionName] : [])))];
+    return [...(this.slow.get(this.tenantOf(vhost)) ?? [])];
   }
 
   isLent(message: Message): boolean {
@@ -200,8 +193,11 @@ export class Loans<Piece = never> implements DeadlineItem {
   advance(nowMs: number): void {
     const { clock, connections, deadlines } = this.host;
     let clients: Map<string | undefined, Client> | null = null;
+    this.slow.clear();
     for (const { tenant, borrowers, bytes, state } of [...this.loans.values()]) {
       this.admit(tenant);
+      for (const [{ connectionName: name }, lentAtMs] of borrowers)
+        if (name && nowMs - lentAtMs > SLOW_MS) this.slow.getOrInsertComputed(tenant, () => new Set()).add(name);
       const isShort = state === 'foreign' && 8 * tenant.claim.bytes >= tenant.share.roomBytes;
       if (tenant.waiting.size === 0 && !isShort) continue;
       for (const borrower of [...borrowers.keys()]) {
