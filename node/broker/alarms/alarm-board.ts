@@ -34,25 +34,17 @@ export interface AlarmListener {
 }
 
 export class BrokerAlarmBoard implements AlarmBoard {
+  reason: string | null = null;
+  isMemoryCritical = false;
   private readonly sources: Readonly<Record<AlarmedResource, Set<string>>> = { memory: new Set(), disk: new Set() };
   private readonly listeners = new ChurnSet<AlarmListener>();
-  private current: string | null = null;
   private raised: string | null = null;
   private room: DiskRoom | null = null;
   private isDiskLow = false;
-  private isCritical = false;
-
-  get reason(): string | null {
-    return this.current;
-  }
-
-  get isMemoryCritical(): boolean {
-    return this.isCritical;
-  }
 
   setMemoryCritical(isCritical: boolean): void {
-    if (isCritical === this.isCritical) return;
-    this.isCritical = isCritical;
+    if (isCritical === this.isMemoryCritical) return;
+    this.isMemoryCritical = isCritical;
     this.tell();
   }
 
@@ -92,13 +84,13 @@ export class BrokerAlarmBoard implements AlarmBoard {
   private update(): void {
     const raised = lowOn((resource) => this.isRaised(resource));
     const reason = lowOn((resource) => this.isRaised(resource) && (resource === 'memory' || this.diskRoom === null));
-    if (reason === this.current && raised === this.raised) return;
+    if (reason === this.reason && raised === this.raised) return;
     this.raised = raised;
-    this.current = reason;
+    this.reason = reason;
     this.tell();
   }
 
   private tell(): void {
-    for (const listener of [...this.listeners]) listener.onAlarm(this.current);
+    for (const listener of [...this.listeners]) listener.onAlarm(this.reason);
   }
 }

@@ -45,7 +45,7 @@ export class Tenant extends Tally {
 }
 
 export class ClientMemory extends Tally {
-  private readonly limits: ClientLimits;
+  readonly limits: ClientLimits;
   private readonly shares: NodeShares;
   private readonly tenants = new WeakMap<Share, Tenant>();
   private readonly holders = new Set<MemoryHolder>();

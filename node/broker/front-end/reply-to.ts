@@ -152,10 +152,6 @@ export class ReplyDirectory {
     this.distant = distant;
   }
 
-  get size(): number {
-    return this.byAddress.size;
-  }
-
   add(consumer: ConsumerSink, holder: HolderId, memory: MemoryHolder): ReplyDestination {
     const token = TOKEN_START + this.random(TOKEN_BYTES).toString('hex');
     const address = `${ADDRESS_PREFIX}${token}${this.distant === null ? '' : `.${this.distant.nodeId}`}`;

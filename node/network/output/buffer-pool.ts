@@ -19,11 +19,9 @@ export const MEDIUM_BUFFER_BYTES = 32 * 1024;
 export const LARGE_BUFFER_BYTES = 128 * 1024;
 export const PART_BUFFER_BYTES = TAIL_PART_BYTES;
 
-/** Maximum number of free buffers per size: 8 MiB each of large and medium ones, 4 MiB of small ones, 128 MiB of parts. */
-const LARGE_BUFFERS_KEPT = 64;
-const MEDIUM_BUFFERS_KEPT = 256;
-const SMALL_BUFFERS_KEPT = 1024;
-export const PART_BUFFERS_KEPT = 512;
+/** The sizes, and the maximum number of free buffers of each: 4, 8, 8 and 128 MiB. */
+const SIZES = [SMALL_BUFFER_BYTES, MEDIUM_BUFFER_BYTES, LARGE_BUFFER_BYTES, PART_BUFFER_BYTES];
+const KEPT_MAX = [1024, 256, 64, 512];
 /** Part buffers that stay unused for this time are freed. */
 export const PARTS_KEPT_MS = 1000;
 
@@ -32,10 +30,9 @@ export class BufferPool implements Cache {
   readonly output: Claim;
   readonly largeReads: Share;
   private readonly timers: Timers;
-  private readonly small: Buffer[] = [];
-  private readonly medium: Buffer[] = [];
-  private readonly large: Buffer[] = [];
-  private readonly parts: Buffer[] = [];
+  /** By size. */
+  private readonly free = SIZES.map((): Buffer[] => []);
+  private readonly parts = this.free.at(-1)!;
   /** The lowest length of `parts` since the timer was set, which is the number of buffers that stayed unused. */
   private partsUnwanted = 0;
   private timer: TimerHandle | null = null;
@@ -48,49 +45,34 @@ export class BufferPool implements Cache {
 
   /** Returns an uninitialised buffer of at least `bytes` bytes. Sizes above PART_BUFFER_BYTES are not pooled. */
   take(bytes: number): Buffer {
-    if (bytes <= SMALL_BUFFER_BYTES) return this.small.pop() ?? Buffer.allocUnsafeSlow(SMALL_BUFFER_BYTES);
-    if (bytes <= MEDIUM_BUFFER_BYTES) return this.medium.pop() ?? Buffer.allocUnsafeSlow(MEDIUM_BUFFER_BYTES);
-    if (bytes <= LARGE_BUFFER_BYTES) return this.large.pop() ?? Buffer.allocUnsafeSlow(LARGE_BUFFER_BYTES);
-    if (bytes <= PART_BUFFER_BYTES) return this.takePart();
-    return Buffer.allocUnsafeSlow(bytes);
-  }
-
-  private takePart(): Buffer {
-    const part = this.parts.pop();
-    if (part === undefined) return Buffer.allocUnsafeSlow(PART_BUFFER_BYTES);
-    if (this.parts.length < this.partsUnwanted) this.partsUnwanted = this.parts.length;
-    return part;
+    if (bytes > PART_BUFFER_BYTES) return Buffer.allocUnsafeSlow(bytes);
+    let kind = 0;
+    while (bytes > SIZES[kind]!) kind++;
+    const buffer = this.free[kind]!.pop() ?? Buffer.allocUnsafeSlow(SIZES[kind]!);
+    this.partsUnwanted = Math.min(this.partsUnwanted, this.parts.length);
+    return buffer;
   }
 
   /** Returns `buffer` to the pool. The caller must not use it again. */
   give(buffer: Buffer): void {
     poison(buffer);
-    if (buffer.length === SMALL_BUFFER_BYTES) {
-      if (this.small.length < SMALL_BUFFERS_KEPT) this.small.push(buffer);
-    } else if (buffer.length === MEDIUM_BUFFER_BYTES) {
-      if (this.medium.length < MEDIUM_BUFFERS_KEPT) this.medium.push(buffer);
-    } else if (buffer.length === LARGE_BUFFER_BYTES) {
-      if (this.large.length < LARGE_BUFFERS_KEPT) this.large.push(buffer);
-    } else if (buffer.length === PART_BUFFER_BYTES) {
-      if (this.parts.length < PART_BUFFERS_KEPT) this.parts.push(buffer);
-      if (this.timer === null) this.watchParts();
-    }
+    const kind = SIZES.indexOf(buffer.length);
+    if (kind >= 0 && this.free[kind]!.length < KEPT_MAX[kind]!) this.free[kind]!.push(buffer);
+    if (buffer.length === PART_BUFFER_BYTES && this.timer === null) this.watchParts();
   }
 
   clear(): boolean {
-    for (const free of [this.small, this.medium, this.large, this.parts]) free.length = 0;
+    for (const free of this.free) free.length = 0;
     this.partsUnwanted = 0;
     return true;
   }
 
   private watchParts(): void {
     this.partsUnwanted = this.parts.length;
-    this.timer = this.timers.after(PARTS_KEPT_MS, () => this.letGoParts());
-  }
-
-  private letGoParts(): void {
-    this.timer = null;
-    this.parts.length -= this.partsUnwanted;
-    if (this.parts.length > 0) this.watchParts();
+    this.timer = this.timers.after(PARTS_KEPT_MS, () => {
+      this.timer = null;
+      this.parts.length -= this.partsUnwanted;
+      if (this.parts.length > 0) this.watchParts();
+    });
   }
 }

@@ -49,26 +49,12 @@ export interface OutboxOwner {
 }
 
 /** One write to the socket that has not completed yet. */
-class Flight {
+interface Flight {
   readonly bytes: number;
   readonly controlBytes: number;
   readonly memoryBytes: number;
   readonly buffers: readonly Buffer[];
   readonly calls: readonly (() => void)[] | null;
-
-  constructor(
-    bytes: number,
-    controlBytes: number,
-    memoryBytes: number,
-    buffers: readonly Buffer[],
-    calls: Flight['calls'],
-  ) {
-    this.bytes = bytes;
-    this.controlBytes = controlBytes;
-    this.memoryBytes = memoryBytes;
-    this.buffers = buffers;
-    this.calls = calls;
-  }
 }
 
 const NO_BYTES = Buffer.alloc(0);
@@ -188,11 +174,9 @@ export class Outbox implements Flushable {
     this.sealPiece();
     if (this.pieces.length === 0) return;
     if (this.buffer.length > 0) this.used = pushed(this.used, this.buffer);
-    const { pieces, pendingBytes } = this;
-    const isClosed = this.state === 'closed';
-    if (isClosed) this.dropAll();
-    else this.flights.push(new Flight(pendingBytes, this.pendingControlBytes, this.memoryBytes, this.used, this.calls));
-    this.lastCopiedBytes = pendingBytes - this.borrowedBytes;
+    const { pieces, pendingBytes: bytes, pendingControlBytes: controlBytes, memoryBytes, used: buffers, calls } = this;
+    const flight = { bytes, controlBytes, memoryBytes, buffers, calls };
+    this.lastCopiedBytes = bytes - this.borrowedBytes;
     this.buffer = NO_BYTES;
     this.at = 0;
     this.pieceStart = 0;
@@ -203,9 +187,12 @@ export class Outbox implements Flushable {
     this.borrowedBytes = 0;
     this.pendingControlBytes = 0;
     this.memoryBytes = 0;
-    if (isClosed) return;
-    this.owner.onSent(pendingBytes);
-    this.socket.write(pieces, this.onWritten);
+    if (this.state === 'closed') this.release(flight);
+    else {
+      this.flights.push(flight);
+      this.owner.onSent(bytes);
+      this.socket.write(pieces, this.onWritten);
+    }
   }
 
   /** Sends what was written, then closes the socket. */
@@ -221,23 +208,19 @@ export class Outbox implements Flushable {
     this.state = 'closed';
   }
 
-  private dropAll(): void {
-    for (const buffer of this.used) this.pool.give(buffer);
-    if (this.calls !== null) for (const call of this.calls) call();
-    this.unsentBytes -= this.pendingBytes;
-    this.pool.output.add(-this.memoryBytes);
-    this.controlBytes -= this.pendingControlBytes;
+  private release(flight: Flight): void {
+    for (let i = 0; i < flight.buffers.length; i++) this.pool.give(flight.buffers[i]!);
+    if (flight.calls !== null) for (const call of flight.calls) call();
+    this.unsentBytes -= flight.bytes;
+    this.pool.output.add(-flight.memoryBytes);
+    this.controlBytes -= flight.controlBytes;
   }
 
   /** Completes the oldest write. The socket completes writes in order. */
   private readonly onWritten = (): void => {
     const flight = this.flights.shift();
     if (flight === null) return;
-    for (let i = 0; i < flight.buffers.length; i++) this.pool.give(flight.buffers[i]!);
-    if (flight.calls !== null) for (const call of flight.calls) call();
-    this.unsentBytes -= flight.bytes;
-    this.pool.output.add(-flight.memoryBytes);
-    this.controlBytes -= flight.controlBytes;
+    this.release(flight);
     if (this.isFlushDue) this.turn.markDirty(this);
     if (
       !this.isAnswerFlowOpen &&
@@ -257,7 +240,9 @@ export class Outbox implements Flushable {
     this.unsentBytes += bytes;
     this.writtenBytes += bytes;
     this.turn.markDirty(this);
-    if (this.isAbove(this.unsentBytes, HIGH_WATER_BYTES) && this.isFlowOpen) this.closeFlow();
+    if (!this.isFlowOpen || !this.isAbove(this.unsentBytes, HIGH_WATER_BYTES)) return;
+    this.isFlowOpen = false;
+    this.owner.onOutputFlow(false);
   }
 
   private charge(bytes: number): void {
@@ -283,11 +268,6 @@ export class Outbox implements Flushable {
     this.charge(this.buffer.length);
     this.at = 0;
     this.pieceStart = 0;
-  }
-
-  private closeFlow(): void {
-    this.isFlowOpen = false;
-    this.owner.onOutputFlow(false);
   }
 
   private checkAnswers(): void {
