@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import type { ReplicatedQueueLog } from '../../../cluster/replicas/queue-log/replicated-queue-log.ts';
 import type { LeaderLog } from '../../../cluster/replication/leader-log.ts';
 import type { DeadlineItem } from '../../../node/broker/base/deadlines.ts';
+import { Share } from '../../../node/broker/base/shares.ts';
 import type { Carrier } from '../../../node/broker/calls/carrier.ts';
 import { Leadership } from '../../../node/broker/leadership/leadership.ts';
 import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
@@ -76,6 +77,7 @@ class Opening {
       nextHolderId: () => ++holders,
       monotonicMs: () => 0,
       deadlines,
+      transit: new Share(null),
     } as unknown as LeaderSidePeerContext;
     this.peer = new LeaderSidePeer(() => context, 'b', 1);
     this.peer.attach(carrier());

@@ -1,6 +1,7 @@
 /** After a reconnect, the leader releases the holders that a node does not report again. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Share } from '../../../node/broker/base/shares.ts';
 import type { Leadership } from '../../../node/broker/leadership/leadership.ts';
 import type { LiveQueue } from '../../../node/broker/queue/live-queue.ts';
 import type { LeaderSidePeerContext } from '../../../node/broker/serving/client-node.ts';
@@ -26,6 +27,7 @@ function setUp(queueIds: readonly number[]) {
     findQueue: (id: number) => queues.get(id) ?? null,
     nextHolderId: () => ++holder,
     deadlines: { set: () => {} },
+    transit: new Share(null),
   } as unknown as LeaderSidePeerContext;
   const peer = new LeaderSidePeer(() => context, 'b', 1);
   const carrier = onePath({});
