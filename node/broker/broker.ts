@@ -263,7 +263,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       largeReads: new Loans(lender),
       shares: this.shares,
       largeQueues: new Set(),
-      windows: new WindowBudget(limits.windowBytesMax, limits.windowsBytesMax),
+      windows: new WindowBudget(limits.windowBytesMax, limits.windowsBytesMax, parts.store),
       meters: this.meters,
       limits,
     };

@@ -11,7 +11,8 @@ const BUDGET = 500_000;
 /** Queues with their own stores, on one budget. */
 class Node {
   readonly benches: TestBench[] = [];
-  private readonly windows = new WindowBudget(WINDOW, BUDGET);
+  unwrittenBytes = 0;
+  private readonly windows = new WindowBudget(WINDOW, BUDGET, this);
 
   add(bodies: readonly string[], isPersistent: boolean, options: BenchOptions = {}): TestBench {
     const bench = new TestBench({ ...options, limits: { windowBytesMax: WINDOW }, windows: this.windows });
@@ -54,6 +55,17 @@ for (const isPersistent of [true, false]) {
     });
   }
 }
+
+test('while the disk is behind by the whole budget, only a queue in use keeps new transient messages', () => {
+  const node = new Node();
+  const [idle, used] = [node.add([], false), node.add(['first'], false)];
+  used.get(used.newHolder(), true);
+  node.settle();
+  node.unwrittenBytes = BUDGET + 1;
+  for (const bench of [idle, used]) bench.publish('x'.repeat(100_000));
+  node.settle();
+  assert.deepEqual([idle.queue.status().inMemory, used.queue.status().inMemory], [0, 1]);
+});
 
 test('a queue in use keeps its window while idle queues give up theirs', () => {
   const node = new Node();

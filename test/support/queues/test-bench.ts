@@ -290,7 +290,7 @@ export class TestBench {
       shares: new NodeShares(limits.sharedBytesMax),
       largeQueues: new Set(),
       ...this.options.shares,
-      windows: this.options.windows ?? new WindowBudget(limits.windowBytesMax, 3 * limits.windowBytesMax),
+      windows: this.options.windows ?? new WindowBudget(limits.windowBytesMax, 3 * limits.windowBytesMax, this.store),
       limits,
     };
   }

@@ -2,6 +2,8 @@
  * Limits the contents that the queues of a node keep in memory. Each queue claims what it would keep of its arrivals, and
  * of its other messages. If the claims exceed the budget, the queues that have been idle longest give up their windows,
  * until they are used again. If that is not enough, the level of all others is halved until they fit.
+ *
+ * A window that was given up is free only after its write. So idle queues also make room for what waits for the disk.
  */
 
 /** A queue is idle if no message has left it for this long, and no client has waited for one. */
@@ -44,6 +46,7 @@ export class QueueWindow {
 export class WindowBudget {
   private readonly bytesMax: number;
   private readonly levelBytesMax: number;
+  private readonly store: { readonly unwrittenBytes: number };
   /** The level of each window that was not given up. */
   private levelBytes: number;
   private claimedBytes = 0;
@@ -51,8 +54,9 @@ export class WindowBudget {
   /** All windows with a claim, and some without. */
   private readonly windows = new Set<QueueWindow>();
 
-  constructor(windowBytesMax: number, bytesMax: number) {
+  constructor(windowBytesMax: number, bytesMax: number, store: WindowBudget['store']) {
     this.bytesMax = bytesMax;
+    this.store = store;
     this.levelBytes = this.levelBytesMax = windowBytesMax * LEVEL_FACTOR;
   }
 
@@ -63,6 +67,8 @@ export class WindowBudget {
     window.listBytes = listBytes;
     if (isUsed) window.usedAtMs = nowMs;
     if (isUsed || window.levelBytes > 0) window.levelBytes = this.levelBytes;
+    const isIdle = nowMs - window.usedAtMs >= IDLE_MS;
+    if (isIdle && this.claimedBytes + this.store.unwrittenBytes > this.bytesMax) window.levelBytes = 0;
     const claimedBytes = window.claimAt(window.levelBytes);
     this.claimedBytes += claimedBytes;
     if (!window.isListed && claimedBytes > 0) {
