@@ -1,6 +1,6 @@
 // Measures bodies of 16 kB to 8 MB on a cluster: `node bench/sizes.mjs`, after `npm run build`. Each size runs through one
 // queue, through ten queues, and through a fanout to ten queues. Messages are persistent and confirmed, and prefetch is 16.
-import { resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { workload } from './cluster/workloads.mjs';
 import { root, WarrenNode } from './support/broker-node.mjs';
 import { clusterKinds } from './support/clusters.mjs';
@@ -23,6 +23,7 @@ const figures = [
   more('delivered', 'MB/s', (it) => (it.consumed_per_s * it.size) / 1e6),
   less('CPU per KiB', 'us', (it) => (it.broker_cpu_s * 1e6 * 1024) / (it.consumed_per_s * it.seconds * it.size)),
   less('written per byte and node', 'bytes', (it) => it.writtenBytes / (it.consumed * it.size * nodeCount)),
+  less('on links per byte', 'bytes', (it) => it.linkBytes / (it.consumed * it.size)),
 ];
 const cells = Object.entries(sizes).flatMap(([name, size]) =>
   Object.entries(shapes).map(([shape, [title, clients, own]]) => ({
@@ -37,7 +38,9 @@ const options = option.read('node bench/sizes.mjs [options]', {
     cells.map(({ key }) => key),
     'cells',
   ),
+  large: option.flag('leaves out the bodies below 100 kB'),
   brokers: option.brokers(clusterKinds),
+  rabbitmq: option.text('FOLDER,...', 'compares with the RabbitMQ in each folder, such as an environment of conda'),
   rounds: option.rounds(3, 'runs of each broker per cell'),
   seconds: option.seconds(4),
   warmup: option.warmup(2, 'unmeasured seconds before each run'),
@@ -55,8 +58,14 @@ const generator = new LoadGenerator(workshop, 'amqpbench');
 const variables = { RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: '+sbwt none +sbwtdcpu none +sbwtdio none' };
 const brokers = options.brokers.map((kind) => (kind === 'rabbitmq' ? { kind, variables } : { kind }));
 if (options.plain) brokers.push({ title: 'Warren without encryption', settings: ['cluster.encryption=false'] });
-const subjects = against === undefined ? brokers : [{}, { checkout: against, title: against }];
-const scenarios = cells.filter(({ key }) => options.only.includes(key));
+const others = (options.rabbitmq?.split(',') ?? []).map((folder) => ({
+  kind: 'rabbitmq',
+  server: join(folder, 'lib/rabbitmq/sbin/rabbitmq-server'),
+  variables: { ...variables, PATH: `${join(folder, 'bin')}:${process.env.PATH}` },
+}));
+if (against !== undefined) others.push({ checkout: against, title: against });
+const subjects = others.length === 0 ? brokers : [{}, ...others];
+const scenarios = cells.filter(({ key, size }) => options.only.includes(key) && (!options.large || size >= 100_000));
 // With few messages a second, V8 needs most of the first round to compile the code.
 await runSuite({ options, subjects, scenarios, start, run, isInterleaved: true });
 
@@ -68,10 +77,17 @@ async function start({ kind = 'warren', checkout = root, ...fields }) {
   return cluster;
 }
 
-async function run({ ports, pids, folder }, { key, size, load }) {
-  const before = diskBytesOf(folder);
+async function run(cluster, { key, size, load }) {
+  const { ports, pids, folder } = cluster;
+  const [before, sentBefore] = [diskBytesOf(folder), await sentBytesOf(cluster)];
   const words = ['--con-port', [...ports.slice(1), ports[0]].join(','), '--queue-args', queueArguments];
   words.push('--queue-prefix', key, '--duration', seconds, '--warmup', warmup, ...load);
   const result = await generator.run({ port: ports.join(','), pid: pids.join(',') }, words, { withinMs: 240_000 });
-  return { ...result, size, seconds, writtenBytes: diskBytesOf(folder) - before };
+  const linkBytes = (await sentBytesOf(cluster)) - sentBefore;
+  return { ...result, size, seconds, linkBytes, writtenBytes: diskBytesOf(folder) - before };
+}
+
+/** NaN for RabbitMQ. */
+async function sentBytesOf(cluster) {
+  return Number(await cluster.sumsOf?.(['warren_cluster_sent_bytes_total']));
 }

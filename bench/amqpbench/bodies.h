@@ -1,6 +1,7 @@
 // The contents of bodies for --body. Each message takes the next bytes of a pool, so neighbouring messages differ.
 // The pool is much larger than the window of a compressor, and is the same in every run.
-#define POOL_BYTES (8u << 20)
+// Its size is a prime, so that the parts of large bodies do not repeat: a broker may send and store equal parts once.
+#define POOL_BYTES 8388593u
 #define ORDER_BYTES_MAX 2048
 
 static char *pool;

@@ -147,6 +147,8 @@ class RabbitCluster {
   static missing = RabbitNode.missing;
   ports = [];
   pids = [];
+  /** The start script. Its Erlang must be on the PATH of `variables`. */
+  server = findRabbitServer();
   /** Names of the enabled plugins. Set them before the first start. */
   plugins = [];
   /** Additional lines of rabbitmq.conf: one list for each node. */
@@ -174,7 +176,7 @@ class RabbitCluster {
 
   async setPolicy(name, pattern, definition) {
     const words = ['-n', nodeName(this.ports[0]), 'set_policy', name, pattern, definition];
-    await run(findRabbitControl(), words, { env: this.#environment });
+    await run(join(dirname(this.server), 'rabbitmqctl'), words, { env: this.#environment });
   }
 
   async #startNode(port, epmdPort) {
@@ -210,7 +212,7 @@ class RabbitCluster {
   }
 
   async #launch(index, env) {
-    const child = this.workshop.start(findRabbitServer(), [], { env, stdio: ['ignore', 'ignore', 'inherit'] });
+    const child = this.workshop.start(this.server, [], { env, stdio: ['ignore', 'ignore', 'inherit'] });
     this.title = `RabbitMQ ${(await waitUntilServing(this.ports[index], child, startMsMax)).version}`;
     const pid = findDescendant(child.pid, 'beam.smp');
     if (pid === null) throw new Error(`the start script (pid ${child.pid}) has no child process beam.smp`);
@@ -234,10 +236,6 @@ class RabbitCluster {
     if (this.#nameServer !== null) await this.workshop.stop(this.#nameServer, 'SIGKILL');
     this.workshop.removeFolder(this.folder);
   }
-}
-
-function findRabbitControl() {
-  return join(dirname(findRabbitServer()), 'rabbitmqctl');
 }
 
 function nodeName(port) {
