@@ -15,6 +15,22 @@ export const LARGE_BYTES = 240 * 1024;
 export const PACED_BYTES_MAX = 256 * 1024 * 1024;
 /** One large frame. Each further one would delay small messages. */
 const ROUND_BYTES_MIN = LARGE_BYTES;
+/** After this many rounds in which only one queue has used the links of a node, rounds are three times as large. */
+export const LONE_ROUNDS = 1024;
+/** A frame in which an id has replaced the piece counts with this share of its size, for the work of its receiver. */
+const KNOWN_SHARE = 1 / 8;
+
+/** The queue that has last used a link of this node, and the number of rounds since another one did. */
+export class LoneQueue {
+  rounds = 0;
+  private queueId = 0;
+
+  /** Hot path. */
+  note(queueId: number): void {
+    if (queueId !== this.queueId) this.rounds = 0;
+    this.queueId = queueId;
+  }
+}
 
 export interface PacedFrames {
   /** Sends one frame and returns its size, or 0 if there is none. */
@@ -39,15 +55,19 @@ export class LinkPace {
   /** Sends what the current round allows. The other frames follow without a further call. */
   run(): void {
     while (this.leftBytes > 0) {
+      const before = this.network.queuedBytes(this.nodeId);
       const bytes = this.frames.sendNext();
       if (bytes === 0) return;
-      this.leftBytes -= bytes;
+      const queued = this.network.queuedBytes(this.nodeId) - before;
+      this.leftBytes -= queued > 0 && queued < KNOWN_SHARE * bytes ? KNOWN_SHARE * bytes : bytes;
       if (this.leftBytes <= 0) this.network.whenSent(this.nodeId, this.onSent);
     }
   }
 
   private readonly onSent = (): void => {
-    this.leftBytes = Math.max(ROUND_BYTES_MIN, this.network.queuedBytes(this.nodeId) / 2);
+    const { loneQueue } = this.network;
+    const factor = loneQueue !== undefined && ++loneQueue.rounds > LONE_ROUNDS ? 3 : 1;
+    this.leftBytes = Math.max(factor * ROUND_BYTES_MIN, this.network.queuedBytes(this.nodeId) / 2);
     this.run();
     this.frames.onRound();
   };

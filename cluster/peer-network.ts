@@ -12,6 +12,7 @@
 
 import type { PeerIdentity } from '../proto/peer/peer-identity.ts';
 import type { OutgoingFrame } from '../proto/peer/split-frame.ts';
+import type { LoneQueue } from './link-pace.ts';
 
 /**
  * The two channels to a peer. Each one delivers frames in order and has its own connection, so that control
@@ -62,13 +63,16 @@ export interface FrameHandler {
    * @param frame at least two bytes, of which the first is the kind of this handler. The bytes never change, so the
    *   handler may keep views, and must not write to them. A view keeps up to 512 KiB of neighbouring frames in memory:
    *   copy what stays much longer than they do.
+   * @param rest if a `SplitFrame` with a piece arrives in its two parts, `frame` is its head. Many frames may share `rest`
    */
-  onFrame(nodeId: string, link: number, frame: Uint8Array): void;
+  onFrame(nodeId: string, link: number, frame: Uint8Array, rest?: Buffer): void;
 }
 
 export interface PeerNetwork {
   /** The port at which other nodes reach this one. 0 if there is none, or not yet. */
   readonly port: number;
+  /** Shared by the senders of all queues. Without it, rounds keep their size. */
+  readonly loneQueue?: LoneQueue;
   /** Adds a listener. Call this before the first link. */
   subscribe(listener: PeerListener): void;
   /**

@@ -41,6 +41,7 @@ import type { Resolve } from './peer/host-lookup.ts';
 import { LinkHealth } from './peer/link-health.ts';
 import { SentCounts } from './peer/outbox.ts';
 import type { LinkEnd, LinkHost, PeerLink } from './peer/peer-link.ts';
+import { PieceCache } from './peer/piece-cache.ts';
 import type { PeerLog } from './peer/refusal-log.ts';
 import { isQuiet, type Refusal } from './peer/refusals.ts';
 import type { PeerTls } from './peer/tls.ts';
@@ -146,6 +147,7 @@ const TOLD_WITHIN_MS = 500;
 export class PeerLinks implements PeerNetwork, LinkHost {
   readonly turn: TurnQueue;
   readonly sent = { control: new SentCounts(), bulk: new SentCounts() };
+  readonly pieces = new PieceCache();
   private readonly options: PeerLinksOptions;
   private readonly connections: PeerConnections;
   private readonly adoption: Adoption;
@@ -340,10 +342,10 @@ export class PeerLinks implements PeerNetwork, LinkHost {
     if (!this.isStopped) this.adoption.consider(link);
   }
 
-  onFrame(link: PeerLink, frame: Buffer): void {
+  onFrame(link: PeerLink, frame: Buffer, rest?: Buffer): void {
     const handler = this.handlers[frame[0]!];
     if (handler === null || handler === undefined) throw new RangeError(`a frame has the unknown kind ${frame[0]}`);
-    handler.onFrame(link.card.nodeId, link.number, frame);
+    handler.onFrame(link.card.nodeId, link.number, frame, rest);
   }
 
   onTaken(link: PeerLink): void {
@@ -359,6 +361,7 @@ export class PeerLinks implements PeerNetwork, LinkHost {
     }
     this.linkByNode.delete(nodeId);
     this.drains.forget(link);
+    if (this.linkByNode.size === 0) this.pieces.clear(); // only the checks of links let pieces expire
     if (end.reason === 'silence') this.health.onSilence(nodeId);
     if (end.reason === 'lossy') this.health.onStalled(nodeId);
     if (this.isStopped) return;

@@ -13,6 +13,7 @@ import type { LeadershipListener } from '../../cluster/replicas/copies/leadershi
 import type { QueuePlacement } from '../../cluster/replicas/placement/queue-placement.ts';
 import type { ClockDifference } from '../../cluster/time/agreement.ts';
 import { type RunningTime, TIME_TICK_MS } from '../../cluster/time/running-time.ts';
+import type { PieceCache } from '../../cluster/transport/peer/piece-cache.ts';
 import type { TurnQueue } from '../../proto/base/time/turn-queue.ts';
 import type { NodeParts } from '../admin/node-parts.ts';
 import type { ClusterPeers } from '../admin/peers/cluster-peers.ts';
@@ -40,6 +41,8 @@ interface AgreementParts extends Pick<NodeParts, 'name' | 'stores' | 'warnings' 
 interface Agreement {
   readonly metadata: MetadataDriver;
   readonly network: PeerNetwork | null;
+  /** What the links remember of large bodies. Null on a single node. */
+  readonly pieces: PieceCache | null;
   /** The alarms and sicknesses of all nodes. Null on a single node. */
   readonly health: Health | null;
   /** The certificates of the links to other nodes, or null without TLS. */
@@ -82,9 +85,9 @@ export async function joinAgreement(parts: AgreementParts, stops: Stops) {
     const clockWarning = new ClockWarning(warnings, (id) => nodeNameOf(metadata.view, id));
     stops.add(referencedTimers.every(TIME_TICK_MS, () => clockWarning.show(agreement.clockDifferences())));
   }
-  const { health, policies, placement, replicate, handOver } = agreement;
+  const { health, pieces, policies, placement, replicate, handOver } = agreement;
   const questions = peers?.questions ?? null;
-  return { metadata, health, policies, placement, remote, peers, questions, replicate, handOver };
+  return { metadata, health, pieces, policies, placement, remote, peers, questions, replicate, handOver };
 }
 
 async function openAgreement(parts: AgreementParts): Promise<Agreement> {
@@ -109,6 +112,7 @@ async function openAgreement(parts: AgreementParts): Promise<Agreement> {
     return {
       metadata,
       network: cluster.network,
+      pieces: cluster.links.pieces,
       health: cluster.member.health,
       tls: cluster.tls,
       policies: cluster.replication.policies,
@@ -148,6 +152,7 @@ async function openAgreement(parts: AgreementParts): Promise<Agreement> {
   return {
     metadata,
     network: null,
+    pieces: null,
     health: null,
     tls: null,
     policies,

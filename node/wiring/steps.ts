@@ -81,6 +81,7 @@ export async function loadBroker(
   const { config, clock, log, turn, name, nodeId, incarnation, metadata, policies, placement, remote } = node;
   const { values } = config;
   const caches = new CacheBudget();
+  node.pieces?.follow(caches);
   const permissions = new InternalPermissions(metadata.view, (text) => log.info(text), caches);
   metadata.subscribe(permissions);
   const brokerClock = new BrokerClock(clock);

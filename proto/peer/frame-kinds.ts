@@ -12,6 +12,9 @@ export const FrameKind = {
   link: 1,
   /** A part of a frame that is too large for one message. */
   part: 2,
+  /** A frame that ends with a piece of a body, or with its id; and the end of an id (link-pieces.ts). */
+  piece: 3,
+  forget: 4,
   // Metadata, members and their liveness: 16 to 31.
   raftMessage: 16,
   raftSnapshotPart: 17,

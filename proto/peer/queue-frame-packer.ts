@@ -5,8 +5,9 @@
 import { ByteWriter } from '../base/bytes/byte-writer.ts';
 import { entryBytes, hasParts, RECORD_HEADER_BYTES, writeEntry } from '../entry/entry-codec.ts';
 import type { Message } from '../entry/message.ts';
+import { PartEntries } from '../entry/part-entry.ts';
 import type { QueuedMessage } from '../entry/queued-message.ts';
-import { type BodyFrames, type FrameSink, PART_BYTES_MAX, QUEUE_FRAME_VERSION } from './queue-frames.ts';
+import { type BodyFrames, type FrameSink, QUEUE_FRAME_VERSION } from './queue-frames.ts';
 import { SplitFrame } from './split-frame.ts';
 
 /** A frame is passed on when it has at least this size. */
@@ -20,34 +21,26 @@ class BodyParts implements BodyFrames {
   readonly bytes: number;
   private readonly kind: number;
   private readonly type: number;
-  private readonly ranges: readonly Buffer[];
-  private range = 0;
-  private at = 0;
+  private readonly parts: PartEntries;
 
   constructor(kind: number, type: number, message: Message) {
     this.kind = kind;
     this.type = type;
     this.bytes = message.bodyBytes;
-    this.ranges = message.bodyParts();
-    message.retain(); // the frames refer to the body until the link has sent them
+    this.parts = new PartEntries(message);
+    message.retain(); // the frames refer to the body until the link has sent and forgotten them
   }
 
   /** Returns the next frame, or null after the last one. */
   next(): SplitFrame | null {
-    for (; this.range < this.ranges.length; this.range++, this.at = 0) {
-      const bytes = this.ranges[this.range]!;
-      if (this.at === bytes.length) continue;
-      const end = Math.min(bytes.length, this.at + PART_BYTES_MAX);
-      const head = Buffer.allocUnsafe(7);
-      head[0] = this.kind;
-      head[1] = QUEUE_FRAME_VERSION;
-      head[2] = this.type;
-      head.writeUInt32BE(end - this.at, 3);
-      const frame = new SplitFrame(head, bytes.subarray(this.at, end));
-      this.at = end;
-      return frame;
-    }
-    return null;
+    const part = this.parts.nextBytes();
+    if (part === null) return null;
+    const head = Buffer.allocUnsafe(7);
+    head[0] = this.kind;
+    head[1] = QUEUE_FRAME_VERSION;
+    head[2] = this.type;
+    head.writeUInt32BE(part.length, 3);
+    return new SplitFrame(head, part, part.length);
   }
 }
 

@@ -48,8 +48,6 @@ export const TEXT_BYTES_MAX = 0xffff;
  * would never end.
  */
 export const NUMBER_MAX = 2 ** 48;
-/** Maximum size of one part of a body. */
-export const PART_BYTES_MAX = 256 * 1024;
 
 export const RequestType = {
   publishes: 1,

@@ -1,7 +1,10 @@
 /**
  * A frame for another node that consists of two buffers. The link copies both into its message, so large content that
- * goes to several nodes needs no frame of its own for each one. The receiver gets an ordinary frame.
+ * goes to several nodes needs no frame of its own for each one. The receiver gets an ordinary frame, unless it ends with a piece.
  */
+
+/** A shorter part of a body is no piece. Remembering it would cost more than sending it again. */
+export const PIECE_BYTES_MIN = 16 * 1024;
 
 export class SplitFrame {
   /** Begins with the kind and the version. */
@@ -9,8 +12,12 @@ export class SplitFrame {
   /** It may be shared, and must never change. */
   readonly rest: Buffer;
   readonly length: number;
+  /** The size of the piece at the end of `rest`, or 0. A link may remember a piece, and send its id instead. */
+  readonly pieceBytes: number;
 
-  constructor(head: Buffer, rest: Buffer) {
+  /** @param partBytes the size of a body's part at the end of `rest`. The head and the bytes before it must be short */
+  constructor(head: Buffer, rest: Buffer, partBytes = 0) {
+    this.pieceBytes = partBytes < PIECE_BYTES_MIN ? 0 : partBytes;
     this.head = head;
     this.rest = rest;
     this.length = head.length + rest.length;

@@ -25,7 +25,7 @@ export function* transientEntries(items: readonly QueuedMessage[]): Generator<Ch
     const message = item.message!;
     const parts = new PartEntries(message);
     for (let at = position - partEntryCount(bodyBytes); at < position; at++) {
-      yield chainEntry(at, epoch, parts.next(HEAP, epoch, at, false)!);
+      yield chainEntry(at, epoch, parts.next(HEAP, epoch, false)!);
     }
     const entry = HEAP.entryRoom(entryBytes(item, message));
     writeEntry(entry, 0, item, message, 0);

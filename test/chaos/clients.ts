@@ -22,6 +22,10 @@ const LAST_CONFIRMS_MS = 60_000;
 /** The consumer of a queue with retries returns one of this many messages. It returns half of those twice. */
 const RETURNED_ONE_IN = 10;
 
+/** The last queue of a fanout stops for so long that the links forget its bodies. */
+const STALL_MS = 4000;
+const STALL_EVERY_MS = 12_000;
+
 const DELAY_MS_MAX = 12_000;
 /** Each type of exchange ignores the arguments of the others. */
 const EXCHANGE_ARGUMENTS = { 'x-delayed-type': 'direct', 'x-cache-size': 1000 };
@@ -31,6 +35,8 @@ export interface QueuePlan {
   readonly arguments: Readonly<Record<string, unknown>>;
   /** The type of an exchange with state, through which the messages go. */
   readonly exchangeType?: string;
+  /** All queues of the fanout to which this one belongs. Each drains more slowly than the one before. */
+  readonly fanout?: readonly QueuePlan[];
 }
 
 /** Gives `work` a channel on a connection of its own. @throws if the channel or the connection fails */
@@ -141,6 +147,11 @@ export class Publisher extends Client {
       await channel.assertExchange(exchange, exchange, { arguments: EXCHANGE_ARGUMENTS });
       await channel.bindQueue(queue, exchange, queue);
     }
+    const { fanout } = this.plan;
+    for (const { name, arguments: given } of fanout ?? []) {
+      await channel.assertQueue(name, { durable: true, arguments: given });
+      await channel.bindQueue(name, 'amq.fanout', '');
+    }
     // The order of messages is guaranteed only on one channel.
     let publisher = `${this.name}.${++this.lives}`;
     let unconfirmed = 0;
@@ -155,15 +166,17 @@ export class Publisher extends Client {
       }
       dueMs = Math.max(dueMs + 1000 / this.perSecond, performance.now() - 10 * LOOK_MS);
       if (exchange === 'x-delayed-message') publisher = `${this.name}.${++this.lives}`; // their delays differ
-      const number = this.book.onPublish(queue, publisher);
+      const numbers = (fanout ?? [this.plan]).map(({ name }) => this.book.onPublish(name, publisher));
+      const number = numbers[0]!;
       const headers =
         exchange === ''
           ? { key: keyOf(number) }
           : { 'x-delay': (number * 7919) % DELAY_MS_MAX, 'x-deduplication-header': number };
       unconfirmed++;
-      channel.publish(exchange, queue, bodyOf(number), { persistent: true, expiration: TTL_MS, headers }, (error) => {
+      const options = { persistent: true, expiration: TTL_MS, headers };
+      channel.publish(fanout ? 'amq.fanout' : exchange, queue, bodyOf(number, !!fanout), options, (error) => {
         unconfirmed--;
-        if (error === null) this.book.onConfirm(number);
+        if (error === null) for (const copy of numbers) this.book.onConfirm(copy);
         else this.book.count('refused or unknown');
       });
     }
@@ -206,18 +219,29 @@ export class Consumer extends Client {
   private readonly returnCounts = new Map<number, number>();
 
   protected async use(channel: ConfirmChannel, isOpen: () => boolean): Promise<void> {
-    await channel.prefetch(PREFETCH);
+    const copy = this.plan.fanout?.indexOf(this.plan) ?? 0;
+    await channel.prefetch(copy > 0 ? 2 : PREFETCH);
     let isCancelled = false;
+    const stalled: (() => void)[] = [];
+    const isStalled = (): boolean => copy > 1 && performance.now() % STALL_EVERY_MS < STALL_MS;
     await channel.consume(this.plan.name, (message) => {
       if (message === null) isCancelled = true;
-      else this.take(channel, message);
+      else {
+        const { content, fields } = message;
+        const index = fields.exchange === 'amq.fanout' ? copy : undefined;
+        const number = recordDelivery(this.book, this.plan.name, content, fields.redelivered, index);
+        if (isStalled()) stalled.push(() => this.settle(channel, message, number));
+        else this.settle(channel, message, number);
+      }
     });
-    while (isOpen() && !isCancelled && !this.isStopping) await delay(LOOK_MS);
+    while (isOpen() && !isCancelled && !this.isStopping) {
+      if (!isStalled()) for (const settle of stalled.splice(0)) settle();
+      await delay(LOOK_MS);
+    }
     if (isCancelled) throw new Error('the consumer was cancelled');
   }
 
-  private take(channel: ConfirmChannel, message: ConsumeMessage): void {
-    const number = recordDelivery(this.book, this.plan.name, message.content, message.fields.redelivered);
+  private settle(channel: ConfirmChannel, message: ConsumeMessage, number: number): void {
     const returnCount = this.returnCounts.get(number) ?? 0;
     if (returnCount < this.returnsOf(number)) {
       // Only a reject counts as a failure.

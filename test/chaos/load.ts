@@ -33,6 +33,15 @@ const WORK_QUEUES: readonly QueuePlan[] = [
 /** Their share of the rate. Each message of a group waits for the previous ack, and a backlog must still shrink. */
 const WORK_RATE_SHARE = 0.4;
 
+const FANOUT: QueuePlan[] = [];
+FANOUT.push(
+  { name: 'quorum.fast', arguments: { 'x-queue-type': 'quorum' }, fanout: FANOUT },
+  { name: 'two.slow', arguments: {}, fanout: FANOUT },
+  { name: 'all.stalling', arguments: {}, fanout: FANOUT },
+);
+/** Its rate in every run. Its bodies are large, but a lower rate would look like pauses. */
+const FANOUT_PER_SECOND = 10;
+
 const BEHIND_EXCHANGES: readonly QueuePlan[] = ['x-delayed-message', 'x-message-deduplication', 'x-lvc'].map(
   (exchangeType) => ({ name: `all.${exchangeType}`, arguments: {}, exchangeType }),
 );
@@ -63,6 +72,8 @@ export interface LoadOptions {
   readonly hasExchanges?: boolean;
   /** Adds queues with retries and groups. */
   readonly hasWorkQueues?: boolean;
+  /** Adds a fanout of large bodies, whose queues drain at different speeds. */
+  readonly hasFanout?: boolean;
   /** Adds a stream. Its consumer must run from the start. */
   readonly hasStream?: boolean;
 }
@@ -84,12 +95,13 @@ export class Load {
       ...(options.hasExchanges === true ? BEHIND_EXCHANGES : []),
       ...(options.hasStream === true ? [streamPlan(perSecond)] : []),
       ...(options.hasWorkQueues === true ? WORK_QUEUES : []),
+      ...(options.hasFanout === true ? FANOUT : []),
     ];
     for (const plan of this.plans) if ('x-message-group-by' in plan.arguments) this.book.groupedQueues.add(plan.name);
     this.publishers = this.plans.flatMap((plan, i) => {
       const taken = new Set<string>();
-      const share = WORK_QUEUES.includes(plan) ? WORK_RATE_SHARE : 1;
-      return Array.from({ length: PUBLISHERS }, (_, j) => {
+      const share = WORK_QUEUES.includes(plan) ? WORK_RATE_SHARE : plan.fanout ? FANOUT_PER_SECOND / perSecond : 1;
+      return Array.from({ length: FANOUT.indexOf(plan) > 0 ? 0 : PUBLISHERS }, (_, j) => {
         const name = `publisher ${i + 1}.${j + 1}`;
         return new Publisher((perSecond * share) / PUBLISHERS, name, plan, urls, i + j, this.book, taken);
       });

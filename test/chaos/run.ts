@@ -142,6 +142,7 @@ class Run {
     const load = new Load({
       ...this.options,
       hasWorkQueues: true,
+      hasFanout: true,
       hasStream: !this.options.consumesLast,
       urls,
     });

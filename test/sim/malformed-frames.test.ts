@@ -35,11 +35,11 @@ for (const kind of ['join', 'cut', 'batch', 'stored'] as const) {
     for (const { network } of nodes) {
       const handler = network!.handlers.get(ReplicationKind[kind])!;
       network!.handlers.set(ReplicationKind[kind], {
-        onFrame(nodeId, link, frame) {
+        onFrame(nodeId, link, frame, rest) {
           const isOfC = nodeId === nodes[2].nodeId || network!.machine === nodes[2];
           const isDamaged = isDamaging && isOfC && decodeHead(frame as Buffer).queueId !== world.idOf('good');
           if (isDamaged) damagedCount++;
-          handler.onFrame(nodeId, link, isDamaged ? frame.subarray(0, -1) : frame);
+          handler.onFrame(nodeId, link, isDamaged ? frame.subarray(0, -1) : frame, rest);
         },
       });
     }

@@ -91,7 +91,14 @@ async function underLoad(
   for (const policy of POLICIES) await nodes[0]!.control('set_policy', ...policy);
   for (const node of nodes) await eventually('', () => featuresDisabled(node));
   const urls = nodes.map(({ url }) => url);
-  const load = new Load({ urls, perSecond: PER_SECOND, consumesLast: false, hasStream: true, hasWorkQueues: true });
+  const load = new Load({
+    urls,
+    perSecond: PER_SECOND,
+    consumesLast: false,
+    hasStream: true,
+    hasWorkQueues: true,
+    hasFanout: true,
+  });
   load.book.unplannedFaults = () => nodes.flatMap(({ log }) => faultTimesIn(log));
   context.after(() => load.stop());
   await load.serving();

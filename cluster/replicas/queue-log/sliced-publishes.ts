@@ -44,7 +44,7 @@ export class SlicedPublishes {
       const { item, publisherId, sequence } = next;
       leader.hurry();
       if (this.parts === null && hasParts(item.bodyBytes)) this.parts = new PartEntries(item.message!);
-      const part = this.parts?.next(leader, item.epoch, leader.nextPosition, item.isPersistent) ?? null;
+      const part = this.parts?.next(leader, item.epoch, item.isPersistent) ?? null;
       this.positionCount--;
       if (part === null) {
         this.parts = null;

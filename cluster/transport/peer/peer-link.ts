@@ -15,14 +15,16 @@
 
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/time/turn-queue.ts';
 import { FRAME_KIND_FIRST, FrameKind } from '../../../proto/peer/frame-kinds.ts';
-import type { OutgoingFrame } from '../../../proto/peer/split-frame.ts';
+import { type OutgoingFrame, SplitFrame } from '../../../proto/peer/split-frame.ts';
 import { PeerChannel, type PeerIdentity } from '../../peer-network.ts';
 import { Delivery } from './delivery.ts';
 import type { PassedHandshake } from './handshake.ts';
 import { PeerInbox } from './inbox.ts';
 import type { KeyRenewal } from './key-renewal.ts';
 import type { LinkCodec, LinkMessage, PeerCard } from './link-codec.ts';
+import { LinkPieces, PIECES_VERSION } from './link-pieces.ts';
 import { MOVED, PeerOutbox, type SentCounts } from './outbox.ts';
+import type { PieceCache } from './piece-cache.ts';
 import { farewellOf, malformed, protocolVersionOf, type Refusal } from './refusals.ts';
 import { ignoreMessages, type PeerStream, type StreamSink } from './stream.ts';
 
@@ -35,6 +37,7 @@ export interface LinkHost {
   readonly codec: LinkCodec;
   readonly turn: TurnQueue;
   readonly sent: { readonly control: SentCounts; readonly bulk: SentCounts };
+  readonly pieces: PieceCache;
   monotonicMs(): number;
   /** See `LinkHealth.causeOfLoss`. */
   causeOfLoss(name: string, ms: number, networkCause: string): string;
@@ -46,7 +49,7 @@ export interface LinkHost {
    * Called for each frame.
    * @throws RangeError if the frame is malformed
    */
-  onFrame(link: PeerLink, frame: Buffer): void;
+  onFrame(link: PeerLink, frame: Buffer, rest?: Buffer): void;
   /** Called when `queuedBytes` has decreased. */
   onTaken(link: PeerLink): void;
   onEnded(link: PeerLink, end: LinkEnd): void;
@@ -84,6 +87,8 @@ export class PeerLink implements Flushable {
   private readonly spares: PeerStream[] = [];
   private readonly sinks: readonly [control: StreamSink, bulk: StreamSink];
   private readonly outboxes: readonly [control: PeerOutbox, bulk: PeerOutbox];
+  /** Null if the other node is too old. */
+  private readonly pieces: LinkPieces | null;
   /** Whether anything was sent on the control channel since the last `keepAlive`. */
   private hasSpoken = false;
   private quietChecks = 0;
@@ -108,6 +113,8 @@ export class PeerLink implements Flushable {
     this.token = control.linkToken;
     this.isDialed = streams.isDialed;
     this.streams = [control.stream, bulk.stream];
+    const hasPieces = this.identity.protocolVersion >= PIECES_VERSION;
+    this.pieces = hasPieces ? new LinkPieces(host.pieces, (frame) => this.queue(PeerChannel.bulk, frame)) : null;
     this.sinks = [
       this.sinkOf(PeerChannel.control, (reason) => this.closed(reason)),
       this.sinkOf(PeerChannel.bulk, (reason) => this.bulkClosed(reason)),
@@ -241,12 +248,18 @@ export class PeerLink implements Flushable {
   /** Queues a frame. Returns false if the link is over, or will end with this turn because too much is waiting. */
   send(channel: PeerChannel, frame: OutgoingFrame<Uint8Array>): boolean {
     if (!this.isOpen || this.isOverfull) return false;
+    const hasPiece = frame instanceof SplitFrame && frame.pieceBytes > 0 && channel === PeerChannel.bulk;
+    if (hasPiece && this.pieces !== null) this.pieces.send(frame);
+    else this.queue(channel, frame);
+    return !this.isOverfull;
+  }
+
+  private queue(channel: PeerChannel, frame: OutgoingFrame<Uint8Array>): void {
     const outbox = this.outboxes[channel];
-    if (outbox.queuedBytes + frame.length > LINK_QUEUE_BYTES_MAX) this.isOverfull = true;
-    else outbox.push(frame);
+    this.isOverfull ||= outbox.queuedBytes + frame.length > LINK_QUEUE_BYTES_MAX;
+    if (!this.isOverfull) outbox.push(frame);
     if (channel === PeerChannel.control) this.hasSpoken = true;
     this.host.turn.markDirty(this);
-    return !this.isOverfull;
   }
 
   sendStep(message: LinkMessage, channel: PeerChannel = PeerChannel.control): void {
@@ -294,6 +307,7 @@ export class PeerLink implements Flushable {
    */
   checkDelivery(isHeard: boolean, passedChecks: number): void {
     this.renewal?.check();
+    this.host.pieces.expire(this.host.monotonicMs());
     this.control.checkProgress();
     this.bulk.checkProgress();
     const report = this.takeReport();
@@ -333,8 +347,11 @@ export class PeerLink implements Flushable {
       return;
     }
     if (!this.isUp) throw new RangeError(`a frame of kind ${kind} before the link is up`);
-    if (kind < FRAME_KIND_FIRST) throw new RangeError(`a message of kind ${kind}, which is not known here`);
-    this.host.onFrame(this, frame);
+    if (kind >= FRAME_KIND_FIRST) this.host.onFrame(this, frame);
+    else if (kind <= FrameKind.forget && channel === PeerChannel.bulk && this.pieces !== null) {
+      const parts = this.pieces.read(frame);
+      if (parts !== null) this.host.onFrame(this, ...parts);
+    } else throw new RangeError(`a message of kind ${kind}, which is not known here`);
   }
 
   private onProbe(channel: PeerChannel): void {
@@ -423,6 +440,7 @@ export class PeerLink implements Flushable {
     this.state = 'over';
     this.clearTimers();
     this.renewal?.stop();
+    this.pieces?.end();
     const finishing = end.isByUs ? this.outboxes[PeerChannel.control].stream : null;
     for (const stream of [this.bulk, this.control, ...this.spares]) if (stream !== finishing) stream.destroy();
     this.host.onEnded(this, { ...end, wasUp });

@@ -33,6 +33,7 @@ import {
   takenBytes,
 } from '../../../proto/peer/relay-frames.ts';
 import { joinFrame, type OutgoingFrame } from '../../../proto/peer/split-frame.ts';
+import { LoneQueue } from '../../link-pace.ts';
 import {
   type FrameHandler,
   PEER_QUEUE_LOW_BYTES,
@@ -102,6 +103,7 @@ export interface RelayedLinksOptions {
 }
 
 export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
+  readonly loneQueue = new LoneQueue();
   /** The size of all frames that this node has sent. */
   sentBytes = 0;
   private readonly options: RelayedLinksOptions;
@@ -143,9 +145,9 @@ export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
   handle(kind: number, handler: FrameHandler): void {
     this.handlers.set(kind, handler);
     this.direct.handle(kind, {
-      onFrame: (nodeId, link, frame) => {
+      onFrame: (nodeId, link, frame, rest) => {
         const route = this.routes.get(nodeId);
-        if (route?.via === null && route.link === link) handler.onFrame(nodeId, route.number, frame);
+        if (route?.via === null && route.link === link) handler.onFrame(nodeId, route.number, frame, rest);
       },
     });
   }

@@ -271,9 +271,9 @@ export class RemotePeers implements PeerListener, ClientNodes {
     this.turn = turn;
     network.subscribe(this);
     for (const kind of KINDS) {
-      const onFrame = (nodeId: string, link: number, frame: Uint8Array): void => {
+      const onFrame = (nodeId: string, link: number, frame: Uint8Array, rest?: Buffer): void => {
         const sinceMs = turn.steps.nowMs();
-        this.links.get(link)?.readers[kind].read(keptFrame(frame));
+        this.links.get(link)?.readers[kind].read(keptFrame(frame), rest && keptFrame(rest));
         if (turn.steps.isLongest(sinceMs)) turn.steps.part = this.trafficText(nodeId);
       };
       network.handle(kind, { onFrame });

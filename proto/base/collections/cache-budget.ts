@@ -29,7 +29,7 @@ export interface Cache {
 export class CacheBudget {
   /** The estimated size of the entries that `take` has allowed. */
   bytes = 0;
-  private bytesMax = CACHE_BYTES_MAX;
+  bytesMax = CACHE_BYTES_MAX;
   private refusedBytes = 0;
   /** What `keep` has counted since the caches were emptied. */
   private keptBytes = 0;

@@ -4,7 +4,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { LinkPieces } from '../../../cluster/transport/peer/link-pieces.ts';
 import { WHOLE_BYTES_MAX } from '../../../cluster/transport/peer/outbox.ts';
+import { PieceCache } from '../../../cluster/transport/peer/piece-cache.ts';
 import { BATCH_BYTES } from '../../../node/broker/stream/appender.ts';
 import { PartEntries, partBody } from '../../../proto/entry/part-entry.ts';
 import { encodeBatch } from '../../../proto/peer/replication-frames.ts';
@@ -19,14 +21,17 @@ test('a full part is encoded in a batch of its own, which fits into one message 
   t.mock.method(leader.replica.log, 'append', () => {}); // the log of the model knows only its own entries
   leader.publish(true, 0, 0, Buffer.alloc(500));
   const parts = new PartEntries(queued(0, { body: Buffer.alloc(256 * 1024, 'body') }).message!);
-  const part = parts.next(leader, leader.epoch, leader.nextPosition, true)!;
+  const part = parts.next(leader, leader.epoch, true)!;
   const batch = leader.replica.tail.at(leader.publish(true, 0, 0, part))!;
   assert.equal(batch.bytes.buffer, part.buffer);
   assert.equal(batch.bytes.buffer.byteLength, batch.bytes.length);
   assert.equal(partBody(batch.operations()[0]!.entry).toString('latin1', 0, 8), 'bodybody');
   const frame = encodeBatch({ queueId: 1, epoch: 1, feedId: 1 }, 0, 1, 1, 1, batch.bytes);
-  assert.ok(frame.length <= WHOLE_BYTES_MAX);
   assert.ok(frame instanceof SplitFrame && frame.rest === batch.bytes, 'the frame of a follower is not a copy');
+  const lengths: number[] = [];
+  const pieces = new LinkPieces(new PieceCache(), ({ length }) => lengths.push(length));
+  for (let i = 0; i < 2; i++) pieces.send(frame);
+  assert.ok(lengths[0]! <= WHOLE_BYTES_MAX && lengths[1]! < 200, `the frames have ${lengths} bytes`);
 });
 
 test('full chunks of a stream, with the longest name and filter, each fit into one message of a link', (t) => {

@@ -34,7 +34,7 @@ for (const [rowCount, firstPosition, frameCount] of [
     for (const row of rows) replica.log.requeue(row);
     const head = { kind: ReplicationKind.join, queueId: 1, epoch: 1, feedId: 1, incarnation: 1, assignment: 1 };
     const join = { ...head, metadataIndex: 1, last: -1, watermark: -1, hasHoles: false, isSyncOpen: true, history: [] };
-    const frames = answerJoin(replica, join, false).frames.map(decodeFrame) as SyncFrame[];
+    const frames = answerJoin(replica, join, false).frames.map((frame) => decodeFrame(frame)) as SyncFrame[];
     assert.equal(frames.length, frameCount);
     assert.deepEqual(
       frames.flatMap(({ counts }) => counts),

@@ -61,7 +61,7 @@ test('a diff sync transfers a full table, although it does not fit into one fram
   replica.publishers.replace(rows);
   const head = { kind: ReplicationKind.join, queueId: 1, epoch: 1, feedId: 1, incarnation: 1, assignment: 1 };
   const join = { ...head, metadataIndex: 1, last: -1, watermark: -1, hasHoles: false, isSyncOpen: true, history: [] };
-  const frames = answerJoin(replica, join, false).frames.map(decodeFrame);
+  const frames = answerJoin(replica, join, false).frames.map((frame) => decodeFrame(frame));
   assert.deepEqual(
     frames.flatMap((frame) => (frame.kind === ReplicationKind.sync ? frame.publishers : [])),
     rows,

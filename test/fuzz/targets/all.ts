@@ -27,7 +27,7 @@ import { methods } from './methods.ts';
 import { mqttMapping, mqttPackets } from './mqtt.ts';
 import { ofPlugins } from './of-plugins.ts';
 import { patterns, topics } from './patterns.ts';
-import { bulkSockets, linkMessages, peerStreams, relayFrames } from './peer.ts';
+import { bulkSockets, linkMessages, peerStreams, pieceFrames, relayFrames } from './peer.ts';
 import { properties } from './properties.ts';
 import { proxyHeaders } from './proxy-headers.ts';
 import { queueRequests } from './queue-frames.ts';
@@ -94,6 +94,7 @@ export const targets: readonly Target[] = [
   linkMessages,
   peerStreams,
   bulkSockets,
+  pieceFrames,
   relayFrames,
   queueRequests,
   replicationFrames,

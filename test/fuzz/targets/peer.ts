@@ -3,9 +3,12 @@ import assert from 'node:assert/strict';
 import { PEER_FRAME_BYTES_MAX, PeerChannel } from '../../../cluster/peer-network.ts';
 import { PeerInbox } from '../../../cluster/transport/peer/inbox.ts';
 import { LinkCodec, type LinkMessage, type PeerCard } from '../../../cluster/transport/peer/link-codec.ts';
+import { LinkPieces } from '../../../cluster/transport/peer/link-pieces.ts';
 import { MESSAGE_HEADER_BYTES, writeSum } from '../../../cluster/transport/peer/outbox.ts';
+import { PieceCache } from '../../../cluster/transport/peer/piece-cache.ts';
 import { FrameKind } from '../../../proto/peer/frame-kinds.ts';
 import { decodeRelayed, encodeRelayed, RelayPeersFrame } from '../../../proto/peer/relay-frames.ts';
+import { PIECE_BYTES_MIN } from '../../../proto/peer/split-frame.ts';
 import { readSocketBytes, socketBytes } from '../../cluster/transport/support/socket-bytes.ts';
 import { Random } from '../core/random.ts';
 import { isTaken, REFUSED, refusedOr, seedOf, type Target } from '../core/target.ts';
@@ -79,6 +82,36 @@ function streamOf(...texts: readonly string[]): Buffer {
   const parts = texts.map((hex) => Buffer.from(hex, 'hex'));
   return Buffer.concat(parts.flatMap((part) => [Buffer.from([part.length >> 8, part.length & 255]), part]));
 }
+
+/** Feeds length-prefixed (u16) frames to a link that holds one piece, with the id 1. */
+function checkPieces(input: Buffer): number {
+  const pieces = new LinkPieces(new PieceCache(), () => {});
+  const piece = Buffer.alloc(PIECE_BYTES_MIN, 'piece');
+  pieces.read(Buffer.concat([Buffer.from(`0301${ID}02001001`, 'hex'), piece]));
+  for (let at = 0; at + 2 <= input.length; at += 2 + input.readUInt16BE(at)) {
+    const frame = input.subarray(at + 2, at + 2 + input.readUInt16BE(at));
+    const read = refusedOr(() => ({ parts: pieces.read(frame) }), isRefusal);
+    if (read === null) return REFUSED;
+    assert.ok(
+      read.parts === null || (read.parts[0].length >= 2 && read.parts[1].subarray(-piece.length).equals(piece)),
+    );
+  }
+  return input.length;
+}
+
+const ID = '3ff0000000000000';
+
+export const pieceFrames: Target = {
+  name: 'piece-frames',
+  claim: 'the id of a piece gives that piece, or is refused',
+  casesInTests: 3000,
+  generate: null,
+  corpus: [streamOf(`0301${ID}02001001`, `0301${ID}02031001aabbcc`, `0401${ID}`)],
+  dictionary: [Buffer.from(ID, 'hex')],
+  bytesMax: 4096,
+  growth: { factor: 12, constant: 1000 },
+  check: checkPieces,
+};
 
 const relayed = { channel: 1, link: 9, from: 'a', to: 'b' } as const;
 

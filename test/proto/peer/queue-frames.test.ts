@@ -2,12 +2,14 @@
  * Frames between the node of a client and the leader of a queue: they are read back as written, and anything
  * else is refused.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { PEER_FRAME_BYTES_MAX } from '../../../cluster/peer-network.ts';
 import { INLINE_BODY_BYTES_MAX } from '../../../proto/entry/entry-codec.ts';
 import { IDEMPOTENT_ID_MIN, type Message } from '../../../proto/entry/message.ts';
+import { PART_BODY_BYTES } from '../../../proto/entry/part-entry.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { type OnRefused, QueueAnswerReader, QueueRequestReader } from '../../../proto/peer/queue-frame-reader.ts';
 import { QueueAnswerWriter, QueueRequestWriter } from '../../../proto/peer/queue-frame-writer.ts';
@@ -17,7 +19,6 @@ import {
   HELD_MAX,
   LISTED_MAX,
   NUMBER_MAX,
-  PART_BYTES_MAX,
   QUEUE_FRAME_VERSION,
   type QueueAnswerHandler,
   QueueQuestion,
@@ -95,7 +96,7 @@ const body = fc.oneof(
   {
     weight: 1,
     arbitrary: fc
-      .constantFrom(INLINE_BODY_BYTES_MAX, INLINE_BODY_BYTES_MAX + 1, PART_BYTES_MAX, 2 * PART_BYTES_MAX + 7)
+      .constantFrom(INLINE_BODY_BYTES_MAX, INLINE_BODY_BYTES_MAX + 1, PART_BODY_BYTES, 2 * PART_BODY_BYTES + 7)
       .map((bytes) => 'b'.repeat(bytes)),
   },
 );
@@ -501,7 +502,7 @@ function refusedIn(Reader: typeof QueueRequestReader | typeof QueueAnswerReader,
 }
 
 test('a refused request is skipped and named, and the next one is read', () => {
-  const [small, large] = [message('', 'q'), message('', 'q', { body: 'x'.repeat(2 * PART_BYTES_MAX) })];
+  const [small, large] = [message('', 'q'), message('', 'q', { body: 'x'.repeat(2 * PART_BODY_BYTES) })];
   const change = { isFailed: true, annotations: Buffer.of(1), deliveryTimeMs: 9, deliveryCount: 2 };
   const [request, queueId, holder] = [1, 2, 3];
   const publish = (writer: QueueRequestWriter, first: number, ...messages: readonly Message[]): void => {
@@ -541,7 +542,7 @@ test('a refused request is skipped and named, and the next one is read', () => {
 });
 
 test('a refused answer is skipped and named, and the next one is read', () => {
-  const large = message('', 'q', { body: 'x'.repeat(2 * PART_BYTES_MAX) });
+  const large = message('', 'q', { body: 'x'.repeat(2 * PART_BODY_BYTES) });
   const [request, holder] = [1, 3];
   const cases: readonly (readonly [(writer: QueueAnswerWriter) => void, object])[] = [
     [(writer) => writer.onDelivery(holder, itemOf(large, 1, 2), large), { holder }],

@@ -3,6 +3,20 @@ import type { PlantedFault } from './fault.ts';
 
 export const LINK_FAULTS: readonly PlantedFault[] = [
   {
+    name: 'an id is sent only for equal bytes, not for an equal hash',
+    file: 'cluster/transport/peer/piece-cache.ts',
+    from: 'known?.memory.subarray(-known.length).equals(bytes) === true',
+    to: 'known !== undefined',
+    by: { test: 'cluster/transport/pieces.test.ts' },
+  },
+  {
+    name: 'a link holds an evicted piece until the other end has forgotten it',
+    file: 'cluster/transport/peer/link-pieces.ts',
+    from: 'this.queue(frameOf(FrameKind.forget, id, ID_END));',
+    to: 'this.held.delete(id);',
+    by: { test: 'sim/fanouts.test.ts' },
+  },
+  {
     name: 'a relayed link ends when the relay has lost its link with the other node (rule repeat-in-order)',
     file: 'cluster/transport/relay/relayed-links.ts',
     from: 'this.end(route, gone === nodeId);',

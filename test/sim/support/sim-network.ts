@@ -7,6 +7,7 @@
  * kernel's buffer. It arrives if the block ends soon, and is lost with the link otherwise.
  */
 
+import { LoneQueue } from '../../../cluster/link-pace.ts';
 import type { DiskStart } from '../../../cluster/metadata/disk-starts.ts';
 import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import {
@@ -18,11 +19,14 @@ import {
   type PeerListener,
   type PeerNetwork,
 } from '../../../cluster/peer-network.ts';
+import { PIECES_VERSION } from '../../../cluster/transport/peer/link-pieces.ts';
+import type { PieceCache } from '../../../cluster/transport/peer/piece-cache.ts';
 import { RingQueue } from '../../../proto/base/collections/ring-queue.ts';
 import { joinFrame, type OutgoingFrame } from '../../../proto/peer/split-frame.ts';
 import type { Random } from '../../fuzz/core/random.ts';
 import type { EventList } from './event-list.ts';
 import type { SimNode } from './sim-node.ts';
+import { SimPieces, simulatedCache } from './sim-pieces.ts';
 
 const CONNECT_EVERY_MS = 25;
 const SILENCE_MS = 600;
@@ -42,6 +46,8 @@ class Direction {
   /** The frames in flight on each channel. The times of their events are rounded, and so cannot keep their order. */
   readonly flying = [new RingQueue<Buffer>(), new RingQueue<Buffer>()] as const;
   readonly waiting: Waiting[] = [];
+  /** The pieces of the sender's end. Null with an old node. */
+  readonly pieces: SimPieces | null;
   /** The time at which a slow link has carried the bulk frames that it has taken. */
   busyUntilMs = 0;
   queuedBytes = 0;
@@ -52,6 +58,8 @@ class Direction {
   constructor(from: SimEndpoint, to: SimEndpoint) {
     this.from = from;
     this.to = to;
+    this.pieces =
+      Math.min(from.protocolVersion, to.protocolVersion) < PIECES_VERSION ? null : new SimPieces(from.pieces);
   }
 
   callSends(link: Link): void {
@@ -94,6 +102,8 @@ export class SimEndpoint implements PeerNetwork {
   /** By node id: the links whose `onLinkUp` was called. */
   readonly up = new Map<string, Link>();
   readonly drains = new Map<string, (() => void)[]>();
+  readonly pieces: PieceCache;
+  readonly loneQueue = new LoneQueue();
   clusterId: () => string | null = () => null;
   starts: readonly DiskStart[] = [];
   protocolVersion = FEATURE_LEVEL;
@@ -112,6 +122,7 @@ export class SimEndpoint implements PeerNetwork {
     this.nodeId = machine.nodeId;
     this.incarnation = machine.incarnation;
     this.network = network;
+    this.pieces = simulatedCache(network.linkCount + machine.name.charCodeAt(0));
   }
 
   get identity(): PeerIdentity {
@@ -137,7 +148,9 @@ export class SimEndpoint implements PeerNetwork {
   send(nodeId: string, link: number, channel: PeerChannel, frame: OutgoingFrame<Uint8Array>): boolean {
     const up = this.up.get(nodeId);
     if (up === undefined || up.number !== link) return false;
-    this.network.carry(up, up.from(this), channel, Buffer.from(joinFrame(frame)));
+    const joined = Buffer.from(joinFrame(frame));
+    if (channel === 1) this.network.savedBytes += up.from(this).pieces?.onSent(frame, joined) ?? 0;
+    this.network.carry(up, up.from(this), channel, joined);
     return true;
   }
 
@@ -182,6 +195,8 @@ export class SimNetwork {
   /** Frames that were sent over a slow link keep its rate. The last one arrives at this time. */
   slowUntilMs = 0;
   frameCount = 0;
+  /** The bytes that ids of pieces have replaced. */
+  savedBytes = 0;
   readonly framesOfKind = new Map<number, number>();
   linkCount = 0;
 
@@ -304,7 +319,8 @@ export class SimNetwork {
     const handler = to.handlers.get(frame[0]!);
     if (handler === undefined) throw new Error(`frame of kind ${frame[0]} without a handler`);
     to.receivedBytes += frame.length;
-    handler.onFrame(from.nodeId, link.number, frame);
+    const parts = link.from(to).pieces?.onArrived(frame);
+    handler.onFrame(from.nodeId, link.number, parts?.[0] ?? frame, parts?.[1]);
   }
 
   private drain(link: Link, direction: Direction, bytes: number): void {
@@ -320,6 +336,7 @@ export class SimNetwork {
 
   private turnOver(): void {
     this.connectAll();
+    for (const { pieces } of this.endpoints) pieces.expire(this.events.nowMs);
     for (const link of this.links()) this.watch(link);
     this.events.after(CONNECT_EVERY_MS, () => this.turnOver());
   }
@@ -410,6 +427,7 @@ export class SimNetwork {
   }
 
   private tellDown(to: SimEndpoint, nodeId: string, link: Link, isRefused: boolean): void {
+    link.from(to).pieces?.end();
     to.up.delete(nodeId);
     to.drains.delete(nodeId);
     for (const listener of to.listeners) listener.onLinkDown(nodeId, link.number, isRefused);

@@ -113,8 +113,9 @@ export class TestNode {
       },
     });
     this.links.handle(TEST_KIND, {
-      onFrame: (nodeId, link, frame) => {
-        this.onFrame({ nodeId, link, frame: Buffer.from(frame.buffer, frame.byteOffset, frame.length) });
+      onFrame: (nodeId, link, frame, rest) => {
+        const head = Buffer.from(frame.buffer, frame.byteOffset, frame.length);
+        this.onFrame({ nodeId, link, frame: rest === undefined ? head : Buffer.concat([head, rest]) });
         this.look();
       },
     });
