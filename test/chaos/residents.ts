@@ -51,6 +51,8 @@ export class Residents {
   private readonly residents: Resident[] = [];
   private readonly devices: RawMqttClient[] = [];
   private readonly loops: Promise<void>[] = [];
+  /** Each one resolves with the answer to a delayed job. */
+  private readonly jobs: Promise<void>[] = [];
   private queueCount = 0;
   private state: 'working' | 'ending' | 'closed' = 'working';
 
@@ -77,7 +79,7 @@ export class Residents {
     const { book, problems } = this;
     const untilMs = performance.now() + END_MS;
     this.state = 'ending';
-    const answered = Promise.all(this.loops).then(() => this.checkDevices());
+    const answered = Promise.all(this.loops).then(() => Promise.all([...this.jobs, this.checkDevices()]));
     await inTime(END_MS, 'clients lack answers', answered).catch((error: Error) => problems.add(error.message));
     while (book.waiting > 0 && problems.size === 0 && performance.now() < untilMs) await delay(PAUSE_MS);
     if (problems.size === 0) book.checkEnd();
@@ -122,16 +124,13 @@ export class Residents {
   }
 
   private async publishToKept({ node, channel }: Resident): Promise<void> {
-    for (const { name: owner } of this.world.nodes) {
-      for (const kind of Object.keys(KEPT)) {
-        const queue = this.nameOf(kind, owner);
-        const number = this.book.onPublish(queue, node);
-        channel.sendToQueue(queue, bodyOf(number), { persistent: true }, (error) => {
-          if (error === null) this.book.onConfirm(number);
-        });
-      }
-    }
-    await channel.waitForConfirms();
+    const queues = this.world.nodes.flatMap(({ name }) => Object.keys(KEPT).map((kind) => this.nameOf(kind, name)));
+    const publishTo = async (queue: string): Promise<void> => {
+      const number = this.book.onPublish(queue, node);
+      if (await publish(channel, queue, number)) this.book.onConfirm(number);
+      else this.report(node, `has no confirm from '${queue}'`);
+    };
+    await Promise.all(queues.map(publishTo));
   }
 
   private async useReplyQueue({ channel }: Resident): Promise<void> {
@@ -144,6 +143,8 @@ export class Residents {
     const target = this.nameOf(JOBS, node);
     // A job that is confirmed before this time is due before its queue can expire.
     const timelyUntilMs = performance.now() + SLACK_MS;
+    // A job that waits for a link or a leader gets a nack if its queue expires meanwhile.
+    const expiresAtMs = timelyUntilMs + DELAY_MS;
     const count = ++this.queueCount;
     const { queue } = await channel.assertQueue(this.nameOf(`delay ${count}`, node), {
       ...DELAYING[count % DELAYING.length],
@@ -154,9 +155,11 @@ export class Residents {
     });
     for (let job = 0; job < JOBS_PER_QUEUE; job++) {
       const number = this.book.onPublish(target, queue);
-      channel.sendToQueue(queue, bodyOf(number), { persistent: true }, (error) => {
-        if (error === null && performance.now() < timelyUntilMs) this.book.onConfirm(number);
+      const answered = publish(channel, queue, number).then((isConfirmed) => {
+        if (isConfirmed && performance.now() < timelyUntilMs) this.book.onConfirm(number);
+        if (!isConfirmed && performance.now() < expiresAtMs) this.report(node, `has no confirm from '${queue}'`);
       });
+      this.jobs.push(answered);
     }
   }
 
@@ -203,4 +206,11 @@ export class Residents {
   private get topic(): string {
     return `residents/${this.group}`;
   }
+}
+
+/** Resolves to false after a nack, or if the channel closes first. */
+function publish(channel: ConfirmChannel, queue: string, number: number): Promise<boolean> {
+  const { promise, resolve } = Promise.withResolvers<boolean>();
+  channel.sendToQueue(queue, bodyOf(number), { persistent: true }, (error) => resolve(error === null));
+  return promise;
 }

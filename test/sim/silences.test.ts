@@ -171,3 +171,23 @@ test('a declaration renews x-expires although a broken link has lost its notice 
   assert.notEqual(world.definitionOf('q'), null);
   await world.liveUntil(() => world.definitionOf('q') === null, 500, 'the expiry');
 });
+
+test('a publish that waits for a link gets a nack only if its queue expires meanwhile', async () => {
+  const { world, nodes } = await serveQueues(1, 3);
+  const [leader, other] = nodes.filter((node) => node !== world.controller) as [SimNode, SimNode];
+  const plans = [
+    await declare(world, leader, { name: 'lasting', arguments: [['x-expires', 10_000]] }),
+    await declare(world, leader, { name: 'expiring', arguments: [['x-expires', 1500]] }),
+  ];
+  const connection = world.connectTo(world.brokerOf(other)!);
+  const publisher = new SimPublisher(world, new Random(1, 22), 1);
+  publisher.openChannel(connection);
+  world.network.delayNewLinks(other.name, 2000);
+  for (const { name } of nodes) world.network.breakLink(other.name, name, true);
+  for (const plan of plans) publisher.publishTo(connection, plan, false);
+  await world.liveUntil(() => publisher.isIdle, 5000, 'the answers');
+  assert.deepEqual(
+    world.ledger.copies.map(({ fate }) => fate),
+    ['confirmed', 'refused'],
+  );
+});

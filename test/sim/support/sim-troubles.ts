@@ -4,7 +4,7 @@
  *
  * - a node counts as ended. This is also the condition for publishing its wills and ending its MQTT sessions;
  * - a queue is deleted that its client still needs, or a delay queue expires with a job that was due before;
- * - a client is closed, cancelled or refused.
+ * - a client is closed, cancelled or refused, or gets a nack from a queue that does not expire.
  *
  * The simulator has no resolver. Slow and failing DNS appear as new links that are late.
  */
@@ -136,7 +136,9 @@ export class SimTroubles {
   checkEnd(): void {
     const { world } = this;
     const timelyUntilMs = new Map(this.residents.flatMap((resident) => [...resident.timelyUntilMs]));
+    const kept = new Set(this.residents.flatMap((resident) => resident.kept.map(({ plan }) => plan)));
     for (const copy of world.ledger.copies) {
+      assert.ok(copy.fate !== 'refused' || !kept.has(copy.plan), `nacked: ${copy}`);
       if (copy.confirmedAtMs >= (timelyUntilMs.get(copy.plan) ?? 0)) continue;
       // A queue that was declared while all nodes counted as down gets its roster later. The fast store cannot adopt a log.
       if (copy.deathsBefore < 0 && !world.options.isLevel) continue;
