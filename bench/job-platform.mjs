@@ -15,7 +15,7 @@ const FAIR = JSON.stringify({ 'message-group-by': 'routing-key', 'message-group-
 const MONTH_MS = 30 * 86_400_000;
 const IMPORT_JOB_MS = 2000;
 const BODY = Buffer.alloc(100);
-const scenarios = { share, search, schedule };
+const scenarios = { share, search, schedule, unscheduled };
 const options = option.read('node bench/job-platform.mjs [options]', {
   only: option.someOf(Object.keys(scenarios)),
   seconds: option.seconds(8),
@@ -128,9 +128,12 @@ async function search(cluster) {
   return [[`finding a running job beside ${number(options.backlog)} others: median, longest`, result]];
 }
 
-/** Schedules the backlog for next month, and then measures other jobs: at first, and after the leader was killed. */
-async function schedule(cluster) {
-  const at = (timeMs) => ({ headers: { 'x-opt-delivery-time': Math.round(timeMs) } });
+function at(timeMs) {
+  return { headers: { 'x-opt-delivery-time': Math.round(timeMs) } };
+}
+
+/** Publishes the backlog, and returns a function for the memory that each node has gained since before it. */
+async function addBacklog(cluster, timeOf) {
   const importer = await channelOf(cluster, 0);
   const restingMb = async () => {
     await sleep(1000 * options.seconds);
@@ -140,10 +143,25 @@ async function schedule(cluster) {
   await publish(importer, Math.ceil(options.backlog / 5), '');
   await importer.purgeQueue('jobs0');
   const before = await restingMb();
-  await publish(importer, options.backlog, '', () => at(Date.now() + MONTH_MS * (1 + Math.random())));
-  const added = async () => (await restingMb()).map((mb, i) => mb - before[i]);
-  const [leaderMb, ...followersMb] = await added();
+  await publish(importer, options.backlog, '', () => at(timeOf()));
+  return async () => (await restingMb()).map((mb, i) => `${number(mb - before[i])} MB`);
+}
 
+/** For comparison with `schedule`: the same jobs, with a time that has passed. */
+async function unscheduled(cluster) {
+  const added = await addBacklog(cluster, () => Date.now() - MONTH_MS);
+  return [
+    [
+      `${number(options.backlog)} ready jobs: added RssAnon of the leader and the followers`,
+      (await added()).join(', '),
+    ],
+  ];
+}
+
+/** Schedules the backlog for next month, and then measures other jobs: at first, and after the leader was killed. */
+async function schedule(cluster) {
+  const added = await addBacklog(cluster, () => Date.now() + MONTH_MS * (1 + Math.random()));
+  const memory = (await added()).join(', ');
   const [publisher, worker] = [await channelOf(cluster, 1), await channelOf(cluster, 2)];
   let waits;
   await worker.prefetch(100);
@@ -179,13 +197,10 @@ async function schedule(cluster) {
   });
   const title = `${number(options.backlog)} jobs for next month`;
   return [
-    [
-      `${title}: added RssAnon of the leader; of the followers`,
-      `${number(leaderMb)} MB; ${followersMb.map(number).join(', ')} MB`,
-    ],
+    [`${title}: added RssAnon of the leader and the followers`, memory],
     ['lateness of due jobs: median, p99, longest; the same for ordinary jobs', calm],
     ['the same from the first answer of a new leader', killed],
-    ['added RssAnon of the two other nodes after that', `${(await added()).slice(1).map(number).join(', ')} MB`],
+    ['added RssAnon of the two other nodes after that', (await added()).slice(1).join(', ')],
   ];
 }
 

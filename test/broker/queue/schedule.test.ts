@@ -8,6 +8,7 @@ import { SCHEDULED_LANE } from '../../../node/broker/queue/lanes/ready-lanes.ts'
 import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
 import { PublishOutcome, SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
+import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { type BenchOptions, bodyOf } from '../../support/queues/test-bench.ts';
 import type { MessageOptions } from '../support/messages.ts';
 import { BY_KEY, RETRY, Scene } from './group-scene.ts';
@@ -212,6 +213,22 @@ test('a message in the lane of the schedule that has no time, as of priority 255
     Object.assign(item, { lane: SCHEDULED_LANE });
   jobs.restart();
   assert.equal(jobs.consume().got(), 'a b');
+});
+
+test('a client keeps such a message in a failover', () => {
+  const jobs = new Jobs({}, { arguments: { 'x-max-priority': 255 } });
+  jobs.send('a b', { priority: 255 });
+  jobs.settle();
+  const items = [...jobs.store.logs.get(jobs.queue.id)!.disk.records.values()];
+  for (const item of items) Object.assign(item, { lane: SCHEDULED_LANE });
+  jobs.restart();
+  const queue = jobs.queue as LocalQueue;
+  queue.beginOpening();
+  queue.claim(99, Object.assign(Object.create(QueuedMessage.prototype), items[0]));
+  queue.startServing();
+  assert.equal(jobs.consume().got(), 'b');
+  queue.release(99);
+  assert.equal(jobs.got(), 'a');
 });
 
 test('beyond its share, a queue forgets far due times, and reads them again in time', () => {

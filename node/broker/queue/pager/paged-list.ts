@@ -71,7 +71,11 @@ export class PagedList extends Shelf {
     const { fresh } = this;
     if (fresh === null) return;
     this.fresh = null;
-    for (let i = 0; i < fresh.length; i++) if (this.items.get(fresh[i]!.position) !== null) fresh[i]!.message?.own();
+    for (let i = 0; i < fresh.length; i++) if (this.mayStay(fresh[i]!)) fresh[i]!.message?.own();
+  }
+
+  protected mayStay({ position }: QueuedMessage): boolean {
+    return this.items.get(position) !== null;
   }
 
   protected keep(item: QueuedMessage): void {

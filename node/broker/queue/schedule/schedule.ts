@@ -63,7 +63,7 @@ export class Schedule extends PositionList {
   /** The first due time that the heaps have left out. The lane is read again before it. */
   private omittedMs = NEVER;
   private isScanning = false;
-  private mayHaveSurplus = true;
+  private mayHaveSurplus = false;
   /** The recovered positions from `unreadFrom` on have not been scanned. Those of other lanes are among them. */
   private unreadFrom = 0;
   private recoveredBelow = 0;
@@ -178,6 +178,25 @@ export class Schedule extends PositionList {
     return this.expected.has(position);
   }
 
+  /** A schedule that has outgrown its window frees each content once it is stored. Keeping it would only age garbage. */
+  override endTurn(): void {
+    for (
+      let left = this.onDisk.count > 0 ? this.memoryCount : 0;
+      left > 0 && this.memoryCount > this.expected.size;
+      left--
+    ) {
+      const item = this.oldest!;
+      if (this.isNeeded(item)) this.rotate();
+      else if (item.storeState === StoreState.stored) this.free(item);
+      else break;
+    }
+    super.endTurn();
+  }
+
+  protected override mayStay(item: QueuedMessage): boolean {
+    return (this.onDisk.count === 0 || item.storeState === StoreState.none) && super.mayStay(item);
+  }
+
   protected keepsObject(): boolean {
     return false;
   }
@@ -206,6 +225,7 @@ export class Schedule extends PositionList {
     this.onDisk.persistentBytes = persistentBytes ?? bodyBytes;
     this.positions.add(0, below - 1);
     this.recoveredBelow = below;
+    this.mayHaveSurplus = true;
     if (lane.handedOutBelow > 0 || this.context.positions !== null) this.repeatedUntilMs = this.context.clock.wallMs();
     for (const position of lane.dueSoon ?? []) this.reads.want(position);
     this.scan(0, below);
