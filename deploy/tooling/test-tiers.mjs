@@ -395,6 +395,7 @@ export const detailTests = [
   'sim/piggyback',
   'sim/replaced-leaders',
   'sim/replica-moves',
+  'sim/schedule',
   'sim/slow-leaders',
   'sim/slow-majority',
   'sim/snapshots',
