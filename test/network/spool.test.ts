@@ -145,6 +145,18 @@ test('complete bodies are read back by turns of the vhosts, slowly without memor
   assert.deepEqual(events, ['a1', 'b', 'a2', 'a3']);
 });
 
+test('a small body is read back as soon as it fits', async () => {
+  const { memory, pass, events, upload } = spoolWorld();
+  const [large, small] = [upload('large'), upload('small')];
+  await large.send(1.9 * MB);
+  await small.send(0.4 * MB);
+  assert.notEqual(small.body.file, null);
+  memory.roomBytes = 0.5 * MB;
+  void small.finish();
+  await pass(100);
+  assert.deepEqual(events, ['small']);
+});
+
 for (const [name, fail] of Object.entries<(disk: FakeDisk) => unknown>({
   'is short': (disk) => (disk.capacityBytes = 0),
   'has no descriptor': (disk) => (disk.fault = 'open'),

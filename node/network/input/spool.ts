@@ -11,6 +11,7 @@
 import { errorText } from '../../../proto/base/text/error-text.ts';
 import { dueMs } from '../../../proto/base/time/clock.ts';
 import { delay, type TimerHandle, type Timers } from '../../base/timers.ts';
+import { LARGE_BYTES } from '../../broker/base/loans.ts';
 import type { Tenant } from '../../broker/front-end/client-memory.ts';
 import type { BrokerForFrontEnds } from '../../broker/front-end/front-end.ts';
 import type { SpoolHandle } from './spool-file.ts';
@@ -21,7 +22,7 @@ const TICK_MS = 50;
 const SLOW_MS = 1000;
 /** If memory does not become free, the next complete body is read anyway after `SLOW_MS`, plus its size at this speed. */
 const FORCED_BYTES_PER_MS = 10_000;
-/** Each byte that waits for the disk prolongs that by this factor, because its memory becomes free even with a slow disk. */
+/** While other messages wait for the disk, as much of the body counts this much more, because they will free memory. */
 const UNWRITTEN_FACTOR = 10;
 /** The memory that a message needs until it is stored, as a multiple of its size. */
 const COPY_FACTOR = 2.5;
@@ -176,13 +177,14 @@ export class Spool implements BodyKeeper {
   private readNext(nowMs: number): void {
     const tenants = new Set<Tenant>();
     this.shortSinceMs = this.complete.size === 0 ? null : (this.shortSinceMs ?? nowMs);
-    const earlierBytes = UNWRITTEN_FACTOR * (this.host.disk?.unwrittenBytes ?? 0);
+    const unwrittenBytes = this.writingBytes + (this.host.disk?.unwrittenBytes ?? 0);
     for (const body of this.complete) {
       if (tenants.has(body.holder.tenant)) continue;
       const isFirst = tenants.add(body.holder.tenant).size === 1;
-      const isForced =
-        isFirst && nowMs - this.shortSinceMs! > SLOW_MS + (earlierBytes + body.bytes) / FORCED_BYTES_PER_MS;
-      if (!isForced && !this.hasRoomFor(body.bytes)) continue;
+      const slowBytes = body.bytes + UNWRITTEN_FACTOR * Math.min(body.bytes, unwrittenBytes);
+      const isForced = isFirst && nowMs - this.shortSinceMs! > SLOW_MS + slowBytes / FORCED_BYTES_PER_MS;
+      const isSmall = body.bytes < Math.min(LARGE_BYTES, this.host.memory.roomBytes); // needs no room for garbage
+      if (!isForced && !isSmall && !this.hasRoomFor(body.bytes)) continue;
       if (isFirst) this.shortSinceMs = null;
       void this.read(body);
       return;
