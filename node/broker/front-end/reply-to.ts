@@ -84,7 +84,11 @@ export class ReplyDestination implements ReplyConsumer, ReplyTarget {
 
   deliver(message: Message): void {
     if (this.isOpen) this.hand(message);
-    else this.buffer(message);
+    else {
+      message.own();
+      this.held.push(message);
+      this.memory.add('kept', message.memoryBytes);
+    }
   }
 
   setFlow(isOpen: boolean): void {
@@ -100,12 +104,6 @@ export class ReplyDestination implements ReplyConsumer, ReplyTarget {
 
   private hand(message: Message): void {
     this.consumer.onDelivery(this.holder, 0, ++this.position, message, false, 0);
-  }
-
-  private buffer(message: Message): void {
-    message.own();
-    this.held.push(message);
-    this.memory.add('kept', message.memoryBytes);
   }
 
   private takeHeld(): Message {

@@ -66,7 +66,8 @@ export class GuardedSink implements ConsumerSink {
     failedCount?: number,
   ): void {
     if (this.held === null && (this.subscription.isEnded || this.guard.admits())) {
-      this.pass(holder, epoch, position, message, isRedelivered, deliveryCount, failedCount);
+      this.subscription.onDelivery(holder, epoch, position, message, isRedelivered, deliveryCount, failedCount);
+      this.settlePassed(holder, epoch, position);
     } else this.holdDelivery(holder, epoch, position, message, isRedelivered, deliveryCount, failedCount);
   }
 
@@ -113,24 +114,18 @@ export class GuardedSink implements ConsumerSink {
   }
 
   /** Hot path. */
-  private pass(
-    holder: HolderId,
-    epoch: number,
-    position: number,
-    message: Message,
-    isRedelivered: boolean,
-    deliveryCount: number,
-    failedCount?: number,
-  ): void {
+  private settlePassed(holder: HolderId, epoch: number, position: number): void {
     const { subscription } = this;
-    subscription.onDelivery(holder, epoch, position, message, isRedelivered, deliveryCount, failedCount);
     if (subscription.request.isAutoAck) subscription.queue.settle(holder, epoch, position, SettleOutcome.accept);
   }
 
   private holdDelivery(...delivery: Parameters<ConsumerSink['onDelivery']>): void {
     delivery[3].own();
     this.held ??= new RingQueue();
-    this.held.push(() => this.pass(...delivery));
+    this.held.push(() => {
+      this.subscription.onDelivery(...delivery);
+      this.settlePassed(delivery[0], delivery[1], delivery[2]);
+    });
     this.subscription.updateFlow();
   }
 

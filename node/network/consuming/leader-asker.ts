@@ -94,11 +94,6 @@ export class LeaderAsker<Question extends LeaderQuestion = LeaderQuestion> imple
     return this.question !== null && isServedElsewhere(this.question.queue) ? this.token : null;
   }
 
-  private waitForNode(question: Question): void {
-    this.unreachableMs += MOVED_RETRY_MS;
-    this.timers.after(MOVED_RETRY_MS, () => this.findAndAsk(question));
-  }
-
   private answer(reply: QueueReply, question: Question): void {
     this.question = null;
     this.movedCount = 0;
@@ -109,8 +104,10 @@ export class LeaderAsker<Question extends LeaderQuestion = LeaderQuestion> imple
   }
 
   private askAgain(question: Question): void {
-    if (question.queue.isUnreachable === true && this.unreachableMs < UNREACHABLE_MS_MAX) this.waitForNode(question);
-    else if (++this.movedCount === 1) this.findAndAsk(question);
+    if (question.queue.isUnreachable === true && this.unreachableMs < UNREACHABLE_MS_MAX) {
+      this.unreachableMs += MOVED_RETRY_MS;
+      this.timers.after(MOVED_RETRY_MS, () => this.findAndAsk(question));
+    } else if (++this.movedCount === 1) this.findAndAsk(question);
     else if (this.movedCount <= this.retriesMax) this.timers.after(MOVED_RETRY_MS, () => this.findAndAsk(question));
     else {
       const { name, vhost } = question.queue.definition;

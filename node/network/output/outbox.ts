@@ -48,13 +48,16 @@ export interface OutboxOwner {
   keepOutput?(message: Message): () => void;
 }
 
-/** One write to the socket that has not completed yet. */
-interface Flight {
-  readonly bytes: number;
-  readonly controlBytes: number;
-  readonly memoryBytes: number;
-  readonly buffers: readonly Buffer[];
-  readonly calls: readonly (() => void)[] | null;
+/** One write to the socket, from its first byte until it has completed. */
+class Flight {
+  bytes = 0;
+  controlBytes = 0;
+  /** Its whole buffers and its borrowed pieces. */
+  memoryBytes = 0;
+  /** The part of `bytes` that is not in buffers of the pool. */
+  borrowedBytes = 0;
+  buffers: Buffer[] = [];
+  calls: (() => void)[] | null = null;
 }
 
 const NO_BYTES = Buffer.alloc(0);
@@ -80,15 +83,8 @@ export class Outbox implements Flushable {
   private readonly owner: OutboxOwner;
   private pieceStart = 0;
   private pieces: Buffer[] = [];
-  private used: Buffer[] = [];
-  private calls: (() => void)[] | null = null;
-  private pendingBytes = 0;
-  private pendingControlBytes = 0;
-  /** The whole buffers and the borrowed pieces of the pending output. */
-  private memoryBytes = 0;
+  private pending = new Flight();
   private readonly flights = new RingQueue<Flight>();
-  /** The part of `pendingBytes` that is not in buffers of the pool. */
-  private borrowedBytes = 0;
   private lastCopiedBytes = 0;
   private isFlushDue = false;
   private state: 'open' | 'ending' | 'overflown' | 'closed' = 'open';
@@ -114,7 +110,7 @@ export class Outbox implements Flushable {
   /** Records that the caller wrote `bytes` control bytes at `at`. */
   wrote(bytes: number): void {
     this.at += bytes;
-    this.pendingControlBytes += bytes;
+    this.pending.controlBytes += bytes;
     this.controlBytes += bytes;
     this.count(bytes);
     if (this.isAbove(this.controlBytes, CONTROL_HIGH_WATER_BYTES)) this.checkAnswers();
@@ -137,7 +133,7 @@ export class Outbox implements Flushable {
     if (length >= BORROWED_PIECE_BYTES_MIN || isShared) {
       this.sealPiece();
       this.pieces.push(bytes.subarray(start, end));
-      this.borrowedBytes += length;
+      this.pending.borrowedBytes += length;
       this.charge(length);
       this.count(length);
       return;
@@ -149,13 +145,13 @@ export class Outbox implements Flushable {
 
   /** Returns `buffers` to the pool after the output of this turn was sent. They must have no other user. */
   giveWhenSent(buffers: readonly Buffer[]): void {
-    for (const buffer of buffers) this.used.push(buffer);
+    for (const buffer of buffers) this.pending.buffers.push(buffer);
   }
 
   /** Calls `call` when the output up to the content that was just appended is sent, or discarded. */
   whenSent(call: () => void): void {
-    this.calls ??= [];
-    this.calls.push(call);
+    this.pending.calls ??= [];
+    this.pending.calls.push(call);
   }
 
   /** Call it after the body of a message was appended. Hot path. */
@@ -173,24 +169,18 @@ export class Outbox implements Flushable {
     this.isFlushDue = false;
     this.sealPiece();
     if (this.pieces.length === 0) return;
-    if (this.buffer.length > 0) this.used = pushed(this.used, this.buffer);
-    const { pieces, pendingBytes: bytes, pendingControlBytes: controlBytes, memoryBytes, used: buffers, calls } = this;
-    const flight = { bytes, controlBytes, memoryBytes, buffers, calls };
-    this.lastCopiedBytes = bytes - this.borrowedBytes;
+    if (this.buffer.length > 0) this.pending.buffers = pushed(this.pending.buffers, this.buffer);
+    const { pieces, pending: flight } = this;
+    this.lastCopiedBytes = flight.bytes - flight.borrowedBytes;
     this.buffer = NO_BYTES;
     this.at = 0;
     this.pieceStart = 0;
     this.pieces = [];
-    this.used = [];
-    this.calls = null;
-    this.pendingBytes = 0;
-    this.borrowedBytes = 0;
-    this.pendingControlBytes = 0;
-    this.memoryBytes = 0;
+    this.pending = new Flight();
     if (this.state === 'closed') this.release(flight);
     else {
       this.flights.push(flight);
-      this.owner.onSent(bytes);
+      this.owner.onSent(flight.bytes);
       this.socket.write(pieces, this.onWritten);
     }
   }
@@ -236,7 +226,7 @@ export class Outbox implements Flushable {
   };
 
   private count(bytes: number): void {
-    this.pendingBytes += bytes;
+    this.pending.bytes += bytes;
     this.unsentBytes += bytes;
     this.writtenBytes += bytes;
     this.turn.markDirty(this);
@@ -246,7 +236,7 @@ export class Outbox implements Flushable {
   }
 
   private charge(bytes: number): void {
-    this.memoryBytes += bytes;
+    this.pending.memoryBytes += bytes;
     this.pool.output.add(bytes);
   }
 
@@ -261,8 +251,8 @@ export class Outbox implements Flushable {
 
   private changeBuffer(bytes: number): void {
     this.sealPiece();
-    if (this.buffer.length > 0) this.used.push(this.buffer);
-    const copiedBytes = this.pendingBytes - this.borrowedBytes + bytes;
+    if (this.buffer.length > 0) this.pending.buffers.push(this.buffer);
+    const copiedBytes = this.pending.bytes - this.pending.borrowedBytes + bytes;
     const expectedBytes = Math.min(Math.max(this.lastCopiedBytes, copiedBytes), LARGE_BUFFER_BYTES);
     this.buffer = this.pool.take(this.pool.output.isBeyondShare ? bytes : Math.max(bytes, expectedBytes));
     this.charge(this.buffer.length);
