@@ -60,6 +60,23 @@ test('a stream that has grown on both brokers is refused, and is copied after it
   assert.deepEqual(await bodies(), ['a', 'b', 'new']);
 });
 
+test('the copy of a stream waits while the stream has no room on a disk', async (context) => {
+  const { warren, finishUntil, bodies } = await afterUnfinishedReturn(context, ['a', 'b', 'new']);
+  await warren.api.ok('DELETE', '/api/queues/%2F/events?copy=true');
+  const meanwhile: Promise<readonly string[]>[] = [];
+  context.mock.method(warren.parts.broker.peerAlarms, 'reasonFor', (_queue: unknown, kind: string) =>
+    kind === 'mover' && meanwhile.length < 2 && meanwhile.push(bodies()) > 0 ? 'low on disk' : null,
+  );
+  assert.equal((await finishUntil(() => false)).state, 'ended');
+  assert.deepEqual(
+    [await Promise.all(meanwhile), await bodies()],
+    [
+      [[], []],
+      ['a', 'b', 'new'],
+    ],
+  );
+});
+
 longTest('--force names a stream that it leaves behind', async (context) => {
   const { finishUntil } = await afterUnfinishedReturn(context, ['a', 'b', 'new']);
   assert.match(String((await finishUntil(() => false, true)).errors), REFUSAL);
