@@ -195,7 +195,7 @@ const COMMANDS = {
   'delete-queue': { vhost: text, name: text, id: nullable(int) },
   /** Stops or continues the deliveries of a queue. */
   'pause-queue': { queue: QUEUE_REF, isPaused: flag },
-  /** Replaces `fields` in the settings of some groups of a queue. It needs the feature `group_settings`. */
+  /** Clears `fields` in some groups of a queue, and sets the given ones. It needs the feature `group_settings`. */
   'change-groups': { vhost: text, name: text, groups: list(rows.OWN_GROUP), fields: texts },
   /** Deletes the exclusive queues of a connection that has ended. */
   'end-connection': { nodeId: text, connectionId: text },

@@ -34,7 +34,7 @@ export function whyNoGroupSettings(tables: Tables): string | null {
   return hasFeature(tables, 'group_settings') ? null : `a group with settings ${needsFeature('group_settings')}`;
 }
 
-/** Replaces `fields` of each changed group with those of its change. A group that keeps no field is left out. */
+/** Clears `fields` in each changed group, and sets those of its change. A group that keeps no field is left out. */
 export function withGroups(
   groups: readonly OwnGroup[],
   changes: readonly OwnGroup[],
@@ -43,8 +43,8 @@ export function withGroups(
   const changed = new Map(changes.map((change) => [change.key, change]));
   const former = new Map(groups.filter(({ key }) => changed.has(key)).map((group) => [group.key, group]));
   const added = [...changed.values()].flatMap(({ key, ...given }) => {
-    const values = GROUP_FIELDS.map((field) => [field, (fields.includes(field) ? given : former.get(key))?.[field]]);
-    const kept = values.filter(([, value]) => value);
+    const settingOf = (field: GroupField) => given[field] ?? (!fields.includes(field) && former.get(key)?.[field]);
+    const kept = GROUP_FIELDS.filter(settingOf).map((field) => [field, settingOf(field)]);
     return kept.length === 0 ? [] : [{ key, ...Object.fromEntries(kept) }];
   });
   return [...groups.filter(({ key }) => !changed.has(key)), ...added].sort((a, b) => (a.key < b.key ? -1 : 1));

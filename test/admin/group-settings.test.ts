@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { addUser, fill, numbers, startWithChannel } from '../plugins/management/messages/support.ts';
+import { eventually } from '../support/wait-for.ts';
 
 const operation = (name: string): string => `/api/operations/${name}_message_group/%2F`;
 const ACME = { queue: 'q', key: 'acme' };
@@ -42,7 +43,9 @@ test('each command changes only its own fields, needs the configure permission, 
   ] as const) {
     assert.match((await api.request('POST', operation('set'), { ...ACME, settings })).json.reason, reason);
   }
-  await api.ok('POST', operation('pause'), ACME);
+  const pause = (chars: number) => api.request('POST', operation('pause'), { queue: 'q', key: 'f'.repeat(chars) });
+  assert.match((await pause(511)).json.reason, /key: expected a text that list_message_groups shows/);
+  assert.ok((await pause(510)).status < 300);
   await channel.deleteQueue('q');
   await channel.assertQueue('q');
   assert.deepEqual(await exported(), []);
@@ -76,4 +79,27 @@ test('a group can exceed the policy, but not the operator policy', async (contex
   await limit('operator-policies', 5);
   await api.ok('POST', operation('set'), { ...ACME, settings: { 'max-length': 100 } });
   assert.deepEqual([await offer('acme'), await offer('other')], [5, 2]);
+});
+
+test('an import, as at the start of a node, ends a pause only if it says so', async (context) => {
+  const { api, exported } = await start(context);
+  const load = (group: object) =>
+    api.ok('POST', '/api/definitions/%2F', { message_groups: [{ queue: 'q', groups: [{ key: 'acme', ...group }] }] });
+  await load({ concurrency: 2 });
+  await api.ok('POST', operation('pause'), ACME);
+  await load({ rate: 5 });
+  assert.deepEqual(await exported(), [{ key: 'acme', rate: 5, paused: true }]);
+  await load({ rate: 5, paused: false });
+  assert.deepEqual(await exported(), [{ key: 'acme', rate: 5 }]);
+});
+
+test('a full group takes the dead letters of a retry queue with default settings', async (context) => {
+  const { api, channel } = await start(context);
+  const ofAcme = () => ({ correlationId: 'acme' });
+  await api.ok('POST', operation('set'), { ...ACME, settings: { 'max-length': 1 } });
+  await fill(channel, 'q', ['job'], ofAcme);
+  await channel.assertQueue('retry', { messageTtl: 1, deadLetterExchange: '', deadLetterRoutingKey: 'q' });
+  await fill(channel, 'retry', numbers(3), ofAcme);
+  await eventually(4, async () => (await channel.checkQueue('q')).messageCount);
+  await assert.rejects(fill(channel, 'q', ['job'], ofAcme), /nacked/);
 });

@@ -7,7 +7,7 @@
 import { PREDECLARED_EXCHANGES } from '../../../cluster/metadata/apply-vhost.ts';
 import type { Command } from '../../../cluster/metadata/commands.ts';
 import type { OwnGroup, QueueDefinition, UserDefinition } from '../../../cluster/metadata/definitions.ts';
-import { GROUP_FIELDS, groupProblem } from '../../../cluster/metadata/group-settings.ts';
+import { GROUP_FIELDS, GROUP_LIMITS, groupProblem } from '../../../cluster/metadata/group-settings.ts';
 import { INTERNAL_QUEUE_PREFIX, isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import { findField } from '../../../proto/amqp091/field-table.ts';
 import { isObject } from '../../../proto/base/text/json.ts';
@@ -389,7 +389,7 @@ class DefinitionsReader implements ReadDefinitions {
         if (problem !== null) this.mistake(`group ${JSON.stringify(key)}: ${problem}`);
       }
     const name = this.fields.text(json, 'queue');
-    return { type: 'change-groups', vhost: this.vhostOf(json), name, groups, fields: GROUP_FIELDS };
+    return { type: 'change-groups', vhost: this.vhostOf(json), name, groups, fields: GROUP_LIMITS }; // a pause stays
   }
 
   private queueType(type: unknown, what: string): QueueDefinition['type'] | null {

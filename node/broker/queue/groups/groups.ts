@@ -123,7 +123,8 @@ export class Groups implements LogBarrier {
    * Without the feature, the next leader might not know that this queue can refuse (rule last-sequence).
    */
   refuses(message: Message): boolean {
-    if (!this.table.settings.hasMaxLength || message.isRestored || message.sourceId !== 0) return false;
+    const isLetter = message.deaths > 0 || message.sourceId !== 0;
+    if (!this.table.settings.hasMaxLength || message.isRestored || isLetter) return false;
     return this.table.isFull(message) && this.context.cluster.hasFeature('group_settings');
   }
 
