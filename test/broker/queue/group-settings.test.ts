@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import type { OwnGroup } from '../../../cluster/metadata/definitions.ts';
 import { GROUP_CEILING } from '../../../cluster/metadata/group-settings.ts';
 import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
-import { PublishOutcome, SettleOutcome } from '../../../node/broker/queue/queue.ts';
+import { PublishOutcome, SettleOutcome, startableOf } from '../../../node/broker/queue/queue.ts';
 import { message } from '../support/messages.ts';
 import { BY_KEY, RETRY, Scene } from './group-scene.ts';
 
@@ -110,4 +110,27 @@ test('no group exceeds a limit of the operator policy', () => {
     high: { concurrency: 2, intervalMs: 250, maxLength: 9 },
     low: { concurrency: 1, intervalMs: 1000, maxLength: 1 },
   });
+});
+
+test('a burst beyond the count of unsorted jobs exceeds the length limit, which holds again afterwards', () => {
+  const scene = new Scene({ ...FAIR, 'message-group-max-length': 65_537 });
+  assert.deepEqual([offer(scene, 'a', 65_540), offer(scene, 'a', 1), offer(scene, 'b', 1)], [65_540, 0, 1]);
+});
+
+test('while all workers are busy, only the jobs with a free slot count as startable', () => {
+  const scene = setGroups(new Scene(), BY_KEY, { key: 'paused', paused: true }, { key: 'wide', concurrency: 3 });
+  const startable = () => startableOf(scene.queue.status());
+  scene.consume({ prefetch: 1 });
+  for (const key of ['running', 'a', 'b', 'paused', 'wide']) offer(scene, key, 10);
+  offer(scene, '', 4);
+  assert.equal(startable(), 1 + 1 + 3 + 4);
+  offer(scene, 'a', 5000);
+  assert.equal(startable(), 10, 'one stands for the jobs that are not examined');
+  assert.equal(scene.consume().got().split(' ').length, 9);
+  assert.equal(startable(), 0);
+
+  const distinct = new Scene();
+  distinct.send(Array.from({ length: 3000 }, (_, i) => `${i}-key`).join(' '));
+  distinct.settle();
+  assert.equal(startableOf(distinct.queue.status()), 3000);
 });

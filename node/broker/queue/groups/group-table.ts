@@ -37,12 +37,18 @@ export class GroupTable {
     const hash = this.key.hashOf(content);
     let group = this.byHash.get(hash);
     if (group === undefined) {
-      group = new Group(hash, this.key.shownKey(content));
-      if (this.settings.own.size > 0) group.own = this.settings.own.get(group.key) ?? null;
+      group = this.newGroup(hash, content);
       this.byHash.set(hash, group);
       this.share.onEntry();
       if (this.needsRests(group, content)) this.rate.onCreated(group);
     }
+    return group;
+  }
+
+  /** Returns a group that is not in the table. */
+  newGroup(hash: number, content: Message): Group {
+    const group = new Group(hash, this.key.shownKey(content));
+    if (this.settings.own.size > 0) group.own = this.settings.own.get(group.key) ?? null;
     return group;
   }
 

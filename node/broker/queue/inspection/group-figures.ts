@@ -1,23 +1,34 @@
-/** Figures about the groups of a queue, for operators. They visit every group, but no ready message. Cold path. */
+/** Figures about the groups of a queue, for operators. They visit every group, but few ready messages. Cold path. */
 import type { Message } from '../../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
 import type { Unsettled } from '../consumers/unsettled.ts';
 import type { Contents } from '../contents/contents.ts';
 import type { Group } from '../groups/group.ts';
+import type { GroupTable } from '../groups/group-table.ts';
 import type { Groups } from '../groups/groups.ts';
 import type { WorkStatus } from '../queue.ts';
 
-export function groupStatus({ table }: Groups, unsettled: Unsettled): Partial<WorkStatus> {
-  const status = { queued: 0, blocked: 0, blockedByRate: 0, blockedByPause: 0, groups: 0, groupsInTurn: 0 };
+/** How many unsorted messages are examined at each end of a lane. */
+const EXAMINED_MAX = 1000;
+
+export function groupStatus(groups: Groups, unsettled: Unsettled): Partial<WorkStatus> {
+  const { table } = groups;
+  const status = {
+    queued: queuedUnsorted(groups),
+    blocked: 0,
+    blockedByRate: 0,
+    blockedByPause: 0,
+    groups: 0,
+    groupsInTurn: 0,
+  };
   let hot: Group | null = null;
   for (const group of table.byHash.values()) {
     const { takenCount, waitingCount } = group;
     if (takenCount > 0) status.groups++;
     if (table.isBlocked(group)) status.blocked += waitingCount;
     else if (waitingCount > 0) status.groupsInTurn++;
-    const { concurrency, intervalMs } = group.own ?? table.settings;
-    const room = table.isBlocked(group) ? 0 : intervalMs > 0 ? 1 : concurrency - takenCount;
-    if (room === 0 || !table.isExempt(group)) status.queued += Math.max(0, waitingCount - room);
+    const { concurrency } = group.own ?? table.settings;
+    status.queued += Math.max(0, waitingCount - roomOf(table, group));
     if (concurrency === 0) status.blockedByPause += waitingCount;
     else if (takenCount >= concurrency) {
       if (waitingCount > (hot?.waitingCount ?? 0)) hot = group;
@@ -27,10 +38,34 @@ export function groupStatus({ table }: Groups, unsettled: Unsettled): Partial<Wo
   const holder = [...unsettled.all()].find(({ items }) => items.get(position) !== null);
   const request = holder?.consumer?.request;
   const consumer = request ? { tag: request.consumerTag, connection: request.description.connectionName } : null;
-  return {
-    ...status,
-    hotGroup: hot && { key: hot.key, blocked: hot.waitingCount, consumer },
-  };
+  return { ...status, hotGroup: hot && { key: hot.key, blocked: hot.waitingCount, consumer } };
+}
+
+/** Returns how many messages of a group could start now. */
+function roomOf(table: GroupTable, group: Group): number {
+  const { concurrency, intervalMs } = group.own ?? table.settings;
+  if (table.isBlocked(group)) return 0;
+  return table.isExempt(group) ? Infinity : intervalMs > 0 ? 1 : concurrency - group.takenCount;
+}
+
+/**
+ * Counts the unsorted messages that could not start now. If any examined one must wait, only one of the unexamined ones counts
+ * as startable: an autoscaler then adds a worker, which makes the queue sort them.
+ */
+function queuedUnsorted({ table, backlog: { sorter }, hasNext }: Groups): number {
+  const lanes = sorter.tracks.flatMap((tracks) => tracks?.lane ?? []);
+  const count = lanes.reduce((sum, lane) => sum + lane.count, -sorter.sortedCount);
+  if (!hasNext) return count;
+  const examined = lanes.flatMap(({ arrivals }) => arrivals.list(0, EXAMINED_MAX));
+  const rooms = new Map<number, number>();
+  const queued = examined.filter(({ message }) => {
+    const hash = table.key.hashOf(message!);
+    const group = table.byHash.get(hash) ?? table.newGroup(hash, message!);
+    const room = rooms.get(hash) ?? roomOf(table, group) - group.waitingCount;
+    rooms.set(hash, room - 1);
+    return room <= 0;
+  });
+  return queued.length === 0 ? 0 : queued.length + Math.max(0, count - examined.length - 1);
 }
 
 interface ListedGroup {
@@ -97,7 +132,8 @@ export function listedGroups(queue: ListedQueue, countMax: number, order: GroupO
     if (slots.has(position)) listed.running--;
     listed.delayedSinceMs = Math.min(listed.delayedSinceMs, arrivedAtMs);
   }
-  const rankOf = RANKS[order];
+  // A group with settings is listed in every order, after the others.
+  const rankOf = (listed: ListedGroup): number => RANKS[order](listed) || (listed.group.own === null ? 0 : 0.5);
   const byRank = (a: ListedGroup, b: ListedGroup): number => rankOf(b) - rankOf(a);
   const largest: ListedGroup[] = [];
   let unknownCount = waitingCount;
