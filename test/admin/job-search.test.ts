@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { controlOf } from '../cli/support/real-node.ts';
-import { fill, numbers, startWithChannel } from '../plugins/management/messages/support.ts';
+import { download, fill, numbers, startWithChannel } from '../plugins/management/messages/support.ts';
 import { scrape } from '../plugins/prometheus/support/scrape.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 import { eventually } from '../support/wait-for.ts';
@@ -52,6 +52,7 @@ test('a search finds a running job with its worker, also if its content has left
   assert.deepEqual([running.payload_bytes, running.unacknowledged.consumer_tag, others], [10_000, 'worker', []]);
   assert.match(running.unacknowledged.connection, /127\.0\.0\.1/);
   assert.ok(running.unacknowledged.held_ms >= 0);
+  assert.equal(String(await download(api, 'q', running.id)), 'x'.repeat(10_000));
   const all = await found('group=acme&count=7');
   assert.deepEqual(
     all.map(({ properties }) => properties.message_id),
@@ -62,6 +63,14 @@ test('a search finds a running job with its worker, also if its content has left
   assert.equal((await found('count=1000')).length, 40, 'without a condition, a peek has the order of delivery');
   assert.deepEqual(await found('message_id=finished'), []);
   assert.match((await control('peek_messages q --message-id acme-3 --truncate 1')).out, /"consumer_tag":"worker"/);
+});
+
+test('the body of a running job above 1 MiB is refused, and not cut off', async (context) => {
+  const { api, send, work } = await start(context, FAIR);
+  await send('acme', 1, 2 ** 20 + 1);
+  await work(1);
+  const { items } = await api.ok('GET', `${QUEUE}/messages?group=acme`);
+  assert.equal((await api.request('GET', `${QUEUE}/messages/${items[0].id}/body`)).status, 404);
 });
 
 test('a deletion selects by group and ids, and leaves running jobs alone', async (context) => {
@@ -77,6 +86,15 @@ test('a deletion selects by group and ids, and leaves running jobs alone', async
   assert.equal((await api.ok('GET', QUEUE)).messages, 4);
 });
 
+test('an empty id deletes nothing, and no header of a job stands for its group or id', async (context) => {
+  const { api, channel } = await start(context, FAIR);
+  await fill(channel, 'q', ['job'], () => ({ appId: 'acme', headers: { ':group': 'other', ':message_id': '7' } }));
+  const removed = async (filter: object) => (await api.ok('POST', `${QUEUE}/messages/delete`, { filter })).removed;
+  for (const filter of [{ message_id: '' }, { correlation_id: '' }, { group: 'other' }, { message_id: '7' }])
+    assert.equal(await removed(filter), 0, JSON.stringify(filter));
+  assert.equal(await removed({ group: 'acme' }), 1);
+});
+
 test('groups are sorted by their size, their oldest waiting job or their oldest running one', async (context) => {
   const { api, send, work } = await start(context, FAIR);
   await send('running', 1);
@@ -90,6 +108,9 @@ test('groups are sorted by their size, their oldest waiting job or their oldest 
   await eventually(['large', 'old', 'running'], () => keys('size'));
   assert.deepEqual([await keys('oldest-waiting'), await keys('oldest-running')], [['old', 'large'], ['running']]);
   await assert.rejects(keys('age'), /sort: expected one of/);
+  await api.ok('POST', '/api/operations/pause_message_group/%2F', { queue: 'q', key: 'large' });
+  const [, paused] = await api.ok('GET', '/api/operations/list_message_groups/%2F?queue=q&sort=oldest-running');
+  assert.deepEqual([paused.key, paused.waiting], ['large', 9]);
 });
 
 test('the jobs that could start now respect every limit, and an import does not hide the wait of others', async (context) => {

@@ -34,6 +34,7 @@ test('a group that was served waits after an upgrade, a rollback and a restart, 
     });
   await first.control('set_policy', 'hourly', '^mail$', JSON.stringify(HOURLY));
   await expectServed('a', 'a');
+  assert.match(await first.control('list_message_groups', 'mail'), /^key\twaiting|^$/); // this warrenctl, and an old node
   await roll(null, HOLD);
   await expectServed('b', 'a', 'b');
   await roll(old);

@@ -89,10 +89,10 @@ export const queueOperations: readonly CoreOperation[] = [
       vhost: VHOST,
       queue: TEXT,
       limit: { type: 'integer', default: 20, min: 1, max: 1000 },
-      sort: { type: 'string', default: 'size', summary: 'size, oldest-waiting or oldest-running' },
+      sort: { type: 'string', summary: 'size (default), oldest-waiting or oldest-running' },
     },
     run: async ({ vhost, queue, limit, sort }, { messages }, user) =>
-      (await messages()).groups({ user, vhost }, queue, limit, sort),
+      (await messages()).groups({ user, vhost }, queue, limit, sort ?? 'size'),
   }),
   question({
     name: 'list_dependents',

@@ -37,7 +37,7 @@ import {
 import { bodyOf, peek } from './peek.ts';
 import { peekStream, streamBody } from './peek-stream.ts';
 import { publishOne } from './publish-one.ts';
-import { checkSelection, hasFilter, isEverything } from './selection.ts';
+import { checkSelection, isEverything } from './selection.ts';
 import { type AskLeader, SourceQueue } from './source-queue.ts';
 import { Transfer } from './transfer.ts';
 import type { TransferStatus } from './transfer-status.ts';
@@ -171,14 +171,14 @@ export class MessageService {
       this.checkJobSearch(request.selection);
       if (!(source instanceof SourceQueue)) return peekStream(source, request);
       if (request.from !== null) throw preconditionFailed(`from: expected a stream, but '${request.queue}' is a queue`);
-      return peek(source, request, hasFilter(request.selection) && this.hasJobSearch ? RUNNING : HEAD);
+      return peek(source, request, isEverything(request.selection) || !this.hasJobSearch ? HEAD : RUNNING);
     });
   }
 
-  /** Returns the complete body of a ready message. */
+  /** Returns the complete body of a ready message, or that of an unacknowledged one if it fits into one chunk. */
   body(actor: Actor, queue: string, id: string): Promise<AsyncIterable<Buffer>> {
     return this.read(actor, queue, (source) =>
-      source instanceof SourceQueue ? bodyOf(source, id) : streamBody(source, id),
+      source instanceof SourceQueue ? bodyOf(source, id, this.hasJobSearch ? RUNNING : HEAD) : streamBody(source, id),
     );
   }
 

@@ -5,7 +5,7 @@
 
 import { preconditionFailed, Refusal } from '../../broker/base/refusal.ts';
 import type { Place } from '../../broker/queue/inspection/browser.ts';
-import { CHUNK_BYTES, HEAD, RUNNING } from './leader-reads.ts';
+import { CHUNK_BYTES, RUNNING } from './leader-reads.ts';
 import { ALL_MESSAGES, type PeekedMessage, type PeekPage, type PeekRequest } from './message-operations.ts';
 import { checkSelection } from './selection.ts';
 import type { SourceQueue } from './source-queue.ts';
@@ -19,7 +19,7 @@ export const PAGE_MS_MAX = 2000;
 export async function peek(
   source: SourceQueue,
   request: Omit<PeekRequest, 'queue' | 'from'>,
-  start = HEAD,
+  start: Place,
 ): Promise<PeekPage> {
   const { selection, bodyBytesMax, cursor } = request;
   const count = checkedCount(request);
@@ -52,11 +52,16 @@ export function checkedCount({ selection, count, bodyBytesMax }: Omit<PeekReques
   return Math.min(count, PAGE_COUNT_MAX);
 }
 
-export async function bodyOf(source: SourceQueue, id: string): Promise<AsyncIterable<Buffer>> {
+export async function bodyOf(source: SourceQueue, id: string, start: Place): Promise<AsyncIterable<Buffer>> {
   const selection = { ...ALL_MESSAGES, ids: [id] };
-  const { messages } = await peek(source, { selection, offset: 0, cursor: null, count: 1, bodyBytesMax: CHUNK_BYTES });
-  if (messages[0] === undefined) throw notReady(id);
-  return completeBody(source, messages[0]);
+  const { messages } = await peek(
+    source,
+    { selection, offset: 0, cursor: null, count: 1, bodyBytesMax: CHUNK_BYTES },
+    start,
+  );
+  const [message] = messages;
+  if (message === undefined || (message.holder && message.bodyBytes > CHUNK_BYTES)) throw notReady(id);
+  return completeBody(source, message);
 }
 
 async function* completeBody(source: SourceQueue, message: PeekedMessage): AsyncGenerator<Buffer> {

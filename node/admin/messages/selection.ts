@@ -113,10 +113,10 @@ function hasHeaders(message: Message, wanted: Selection['headers'], groupKey: Gr
   const properties = decodeProperties(message.bytes, message.propertiesStart, message.propertiesEnd);
   const table = properties.headers ?? [];
   return wanted.every(([name, text]) => {
+    if (name === ':group') return groupKey?.shownKey(message) === text;
+    if (name === ':message_id') return Boolean(text) && properties.messageId?.toString() === text;
+    if (name === ':correlation_id') return Boolean(text) && properties.correlationId?.toString() === text;
     const field = findField(table, name);
-    if (field === null && name === ':group') return groupKey?.shownKey(message) === text;
-    if (field === null && name === ':message_id') return String(properties.messageId ?? '') === text;
-    if (field === null && name === ':correlation_id') return String(properties.correlationId ?? '') === text;
     if (field === null) return false;
     const values = [plainValue(field), plainValue(inHex(field))];
     return text === null || values.some((value) => text === value || text === JSON.stringify(value));
