@@ -74,7 +74,7 @@ export function behaviourOfSource({
 }: Definitions): BehaviourName {
   const own = behaviourNameOf(all?.find(({ name }) => name === BEHAVIOUR_PARAMETER)?.value);
   const [major = 0, minor = 0] = version.match(/\d+/g)?.map(Number) ?? [];
-  return own ?? (major < 4 ? '3.13' : major === 4 && minor < 3 ? '4.0' : '4.3');
+  return own ?? (major < 4 ? '3.13' : major > 4 || minor > 3 ? '4.4' : minor < 3 ? '4.0' : '4.3');
 }
 
 /** Returns whether `migrate start` must set `quorum_queue_behaviour`. It never replaces a value. */
@@ -84,7 +84,7 @@ export function setsBehaviour(wanted: BehaviourName, view: Tables): boolean {
 
 export function findingsOfBehaviour(wanted: BehaviourName, view: Tables): readonly Finding[] {
   const present = storedBehaviour(view) ?? '3.13';
-  if (present === wanted) return [];
+  if (present === wanted || (present >= '4.3' && wanted >= '4.3')) return []; // 4.4 has the rules of 4.3
   const names = [`global parameter '${BEHAVIOUR_PARAMETER}'`];
   const command = (name: string) => `warrenctl set_global_parameter ${BEHAVIOUR_PARAMETER} ${name}`;
   if (setsBehaviour(wanted, view)) {

@@ -4,7 +4,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { type TestContext, test } from 'node:test';
-import { behaviourOfSource } from '../../../node/plugins/migration/review.ts';
+import type { Tables } from '../../../cluster/metadata/features.ts';
+import { behaviourOfSource, findingsOfBehaviour } from '../../../node/plugins/migration/review.ts';
 import { startApiNode } from '../management/support/api.ts';
 
 const PARAMETER = '/api/global-parameters/quorum_queue_behaviour';
@@ -46,11 +47,18 @@ test('each version of RabbitMQ has its behaviour', () => {
     '4.0.9': '4.0',
     '4.2.5+tanzu': '4.0',
     '4.3.0-rc.1': '4.3',
-    '4.10.0': '4.3',
-    '5.0.0': '4.3',
+    '4.4.2': '4.4',
+    '4.10.0': '4.4',
+    '5.0.0': '4.4',
   };
   for (const [version, name] of Object.entries(cases))
     assert.equal(behaviourOfSource({ rabbit_version: version }), name);
+});
+
+test('the behaviours 4.3 and 4.4 do not count as a difference', () => {
+  const differs = (wanted: '4.3' | '4.4', value: string) =>
+    findingsOfBehaviour(wanted, { get: () => ({ value }) } as Tables).length > 0;
+  assert.deepEqual([differs('4.4', '4.3'), differs('4.3', '4.4'), differs('4.4', '4.0')], [false, false, true]);
 });
 
 test('a migration from 4.3 sets the behaviour, copies the new keys, and waits for delayed retries', async (t) => {
