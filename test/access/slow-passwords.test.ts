@@ -50,6 +50,23 @@ test('nothing is computed for a token, or for a client that has left the line', 
   assert.deepEqual([results, seen.count], [[true, null, false], 1]);
 });
 
+test('a login gives up after ten seconds in the line', async (t) => {
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  const passwords = open();
+  const results = Promise.all([passwords.check('secret', stored, {}), passwords.check('guess', stored, {})]);
+  t.mock.timers.tick(10_000);
+  assert.deepEqual(await results, [true, null]);
+});
+
+test('10,000 results are remembered', async (t) => {
+  const [passwords, seen, quick] = [open(), computations(t), await newPasswordHash('secret', null)];
+  await passwords.check('secret', stored, {});
+  for (let i = 1; i < 10_000; i++) await passwords.check(`guess ${i}`, quick, {});
+  assert.deepEqual([await passwords.check('secret', stored, {}), seen.count], [true, 1]);
+  await passwords.check('one more', quick, {});
+  assert.deepEqual([await passwords.check('secret', stored, {}), seen.count], [true, 2]);
+});
+
 test('a user who is deleted during the computation does not log in', async (t) => {
   const { promise: operable, resolve: onOperable } = Promise.withResolvers<Operable>();
   await startApiNode(t, { testing: { onOperable } });

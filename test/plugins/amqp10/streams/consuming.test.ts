@@ -72,6 +72,7 @@ test('a receiver begins where its offset filter says', async () => {
     [null, ''],
     [typed('ulong', 2n), 'cd'],
     [typed('int', 0), 'abcd'],
+    [typed('long', -3n), 'bcd'],
     [text('1h'), 'abcd'],
     [typed('timestamp', BigInt(Date.now() - 3_600_000)), 'abcd'],
     [typed('timestamp', BigInt(Date.now() + 3_600_000)), ''],
