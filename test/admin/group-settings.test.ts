@@ -103,3 +103,14 @@ test('a full group takes the dead letters of a retry queue with default settings
   await eventually(4, async () => (await channel.checkQueue('q')).messageCount);
   await assert.rejects(fill(channel, 'q', ['job'], ofAcme), /nacked/);
 });
+
+test('a key as it is listed pauses its group, also with an invisible character', async (context) => {
+  const { api, channel } = await start(context);
+  await api.ok('POST', operation('set'), { ...ACME, settings: { 'max-length': 1 } }); // the queue then sorts ahead
+  await fill(channel, 'q', ['job'], () => ({ correlationId: 'نرم\u200cافزار' }));
+  const first = async () => (await api.ok('GET', '/api/operations/list_message_groups/%2F?queue=q'))[0];
+  await eventually(1, async () => (await first()).waiting);
+  const { key } = await first();
+  await api.ok('POST', operation('pause'), { queue: 'q', key });
+  assert.equal(await channel.get('q'), false);
+});

@@ -136,7 +136,7 @@ test('the list of groups has the largest ones, also from disk, and needs the rea
   await eventually(
     [
       ['big', 29_999, 1, true],
-      ['\ufffdsmall', 2, 0, true],
+      ['\x1bsmall', 2, 0, true],
       ['', 1, 0, true],
     ],
     rows,
@@ -144,7 +144,7 @@ test('the list of groups has the largest ones, also from disk, and needs the rea
   assert.equal((await rows('&limit=1')).length, 1);
   assert.match(
     (await control('list_message_groups q')).out,
-    /key\twaiting\trunning\toldest_ms\trunning_ms\tsettings\nbig\t29999\t1\t\d+\t\d+\t\n/,
+    /key\twaiting\trunning\toldest_ms\trunning_ms\tsettings\nbig\t29999\t1\t\d+\t\d+\t\n\\033small\t/,
   );
   assert.equal((await (await addUser(api, 'ann', '', '')).request('GET', LIST)).status, 401);
   assert.equal((await api.request('GET', `${LIST}none`)).status, 404);

@@ -286,16 +286,14 @@ async function listGroups(
     }
     const settings = unlisted.get(group.key) ?? null;
     unlisted.delete(group.key);
-    rows.push({ key: shown(group.key), waiting, running, oldest_ms: oldestMs, running_ms: runningMs, settings });
+    rows.push({ key: group.key, waiting, running, oldest_ms: oldestMs, running_ms: runningMs, settings });
   }
   for (const [key, settings] of unlisted.entries().take(countMax - rows.length))
-    rows.push({ key: shown(key), waiting: 0, running: 0, oldest_ms: null, running_ms: null, settings });
+    rows.push({ key, waiting: 0, running: 0, oldest_ms: null, running_ms: null, settings });
   if (unknownCount > 0)
     rows.push({ key: null, waiting: unknownCount, running: 0, oldest_ms: null, running_ms: null, settings: null });
   return { rows };
 }
-
-const shown = (key: string): string => key.replace(/\p{C}/gu, '\ufffd');
 
 /** Removes those of the messages that are still ready, and answers when that is stored. */
 async function remove(queue: LocalQueue, ids: readonly string[]): Promise<LeaderAnswers['remove'] | null> {

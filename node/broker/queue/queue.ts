@@ -329,7 +329,7 @@ export type HotGroup = {
   readonly consumer: RequeueLoop['consumer'];
 };
 
-/** Counts the messages that further consumers could start now. Those whose group is not known yet are among them. */
+/** Counts the messages that further consumers could start now. */
 export function startableOf({ ready, work, singleActiveConsumerTag }: QueueStatus): number {
   return singleActiveConsumerTag !== null ? 0 : Math.max(0, ready - (work?.queued ?? work?.blocked ?? 0));
 }

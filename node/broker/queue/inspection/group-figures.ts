@@ -52,10 +52,9 @@ function roomOf(table: GroupTable, group: Group): number {
  * Counts the unsorted messages that could not start now. If any examined one must wait, only one of the unexamined ones counts
  * as startable: an autoscaler then adds a worker, which makes the queue sort them.
  */
-function queuedUnsorted({ table, backlog: { sorter }, hasNext }: Groups): number {
+function queuedUnsorted({ table, backlog: { sorter } }: Groups): number {
   const lanes = sorter.tracks.flatMap((tracks) => tracks?.lane ?? []);
   const count = lanes.reduce((sum, lane) => sum + lane.count, -sorter.sortedCount);
-  if (!hasNext) return count;
   const examined = lanes.flatMap(({ arrivals }) => arrivals.list(0, EXAMINED_MAX));
   const rooms = new Map<number, number>();
   const queued = examined.filter(({ message }) => {
