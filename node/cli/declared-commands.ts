@@ -83,8 +83,10 @@ export function commandOf(operation: Description & Partial<CoreOperation>): CliC
   });
 }
 
+/** Leaves out the fields without a value, which a node of an earlier release may not know. */
 async function call(link: AdminLink, name: string, input: OperationInput): Promise<string> {
-  return textField(await link.call('RunOperation', { name, inputJson: JSON.stringify(input) }), 'resultJson');
+  const given = Object.fromEntries(Object.entries(input).filter(([, value]) => value !== null));
+  return textField(await link.call('RunOperation', { name, inputJson: JSON.stringify(given) }), 'resultJson');
 }
 
 function isArgument({ type, isRequired }: OperationField): boolean {
