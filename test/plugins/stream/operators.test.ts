@@ -83,9 +83,15 @@ test('the commands list connections, publishers, consumers and groups', async ()
 
 test('a command or a route creates and deletes a super stream', async () => {
   const partitions = async (superStream: string) => (await client.ok(Key.partitions, superStream)).strings();
-  await control('add_super_stream invoices --binding-keys us,eu --max-length-bytes 2gb --max-age PT10M30S');
+  const limits = '--max-length-bytes 2gb --max-age PT10M30S';
+  await control(`add_super_stream invoices --binding-keys us,eu ${limits} --stream-initial-offset 77`);
   assert.deepEqual(await partitions('invoices'), ['invoices-us', 'invoices-eu']);
-  const expected = { 'x-queue-type': 'stream', 'x-max-length-bytes': 2e9, 'x-max-age': '630s' };
+  const expected = {
+    'x-queue-type': 'stream',
+    'x-max-length-bytes': 2e9,
+    'x-max-age': '630s',
+    'x-stream-initial-offset': 77,
+  };
   assert.deepEqual((await api.ok('GET', '/api/queues/%2F/invoices-eu')).arguments, expected);
   assert.match((await control('add_super_stream invoices')).err, /already exists/);
   assert.match((await control('add_super_stream a --max-length-bytes much')).err, /expected a size/);
