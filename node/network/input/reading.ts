@@ -30,6 +30,8 @@ export const SMALL_READ_BYTES = 4 * 1024;
 const READ_BYTES = 64 * 1024;
 /** Read size for large bodies. It needs few system calls and still fits into the CPU cache. */
 const LENT_READ_BYTES = 256 * 1024;
+/** The room for one socket with large reads. Half of it stands for the small reads of the sockets that get no room. */
+const READER_BYTES = 2 * LENT_READ_BYTES;
 
 /** All sockets can share this buffer, because each read is processed synchronously. */
 const shared = Buffer.allocUnsafeSlow(LENT_READ_BYTES);
@@ -66,8 +68,8 @@ export class Reading implements ReadTarget {
     const { taker, large, socket } = this;
     const chunk = read.subarray(0, bytes);
     const isBusy = bytes >= SMALL_READ_BYTES;
-    if (!this.isLarge && large.roomBytes > LENT_READ_BYTES + (isBusy ? 0 : 2 * large.bytes)) {
-      large.add(LENT_READ_BYTES);
+    if (!this.isLarge && large.roomBytes > READER_BYTES + (isBusy ? 0 : 2 * large.bytes)) {
+      large.add(READER_BYTES);
       this.next = sharedForAll;
     } else if (!isBusy && large.roomBytes < 2 * large.bytes && taker.isKeeping !== true) this.end();
     const isLent = taker.borrow(chunk);
@@ -81,7 +83,7 @@ export class Reading implements ReadTarget {
 
   /** Ends the large reads. Call it when the socket has closed. */
   end(): void {
-    if (this.isLarge) this.large.add(-LENT_READ_BYTES);
+    if (this.isLarge) this.large.add(-READER_BYTES);
     this.next = sharedSmall;
   }
 }
