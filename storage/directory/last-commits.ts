@@ -19,7 +19,7 @@ export const LAST_COMMITS_FILE = 'last-commits';
 const SLOT_BYTES = 4096;
 const SUM_DIGITS = 10;
 /** Delay between a synced commit and the write of its number. The commits of this time share one write. */
-const WRITE_DELAY_MS = 20;
+const WRITE_DELAY_MS = 1000;
 /** Files that a node can start without. Their loss is worth a warning. */
 const MINOR_FILES = ['node-name', TIME_FILE];
 

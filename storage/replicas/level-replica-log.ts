@@ -93,6 +93,9 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog, TiedS
   private due: Due = Due.write;
   /** Number of changes that wait for the next commit without causing one. */
   private unwrittenWatermarks = 0;
+  hasUnwrittenConfirm = false;
+  /** No message follows this position. */
+  private lastPublish: number;
   /** The value of `runningChanges` when the log was added to `lazy`. -1: it is not there. */
   private addedAt = -1;
   private readonly lazy: LazyWriter;
@@ -123,7 +126,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog, TiedS
     this.chains.push(...start.chains);
     this.headKey = ownBytes(persistentHead(Prefix.replica, queueId));
     this.stateKey = ownBytes(queueKey(queueId));
-    this.last = recovered.last;
+    this.last = this.lastPublish = recovered.last;
     this.watermark = recovered.watermark;
     this.history = [...recovered.history];
     this.syncPosition = recovered.sync?.position ?? null;
@@ -221,6 +224,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog, TiedS
     const before = this.history[this.history.length - 1];
     if (before === undefined || before.epoch !== epoch) this.history = this.history.concat({ epoch, first: position });
     if (kind === OperationKind.publish) {
+      this.lastPublish = position;
       this.chainOf(laneOf(operation.entry), isPersistent).add(this.taken(position, epoch, operation.entry));
       if (!isPersistent) this.lossy.add(position, position);
     } else if (kind === OperationKind.absent) this.lossy.add(position, position);
@@ -256,6 +260,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog, TiedS
   }
 
   commit(position: number, rows: readonly PublisherRow[]): void {
+    if (this.watermark < this.lastPublish) this.hasUnwrittenConfirm = true;
     this.watermark = position;
     this.tables.dropOperations(0, position);
     for (let i = 0; i < rows.length; i++) this.tables.putRow(rows[i]!);
@@ -454,6 +459,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog, TiedS
     this.runningChanges = this.changes;
     this.takeBytes();
     this.unwrittenWatermarks = 0;
+    this.hasUnwrittenConfirm = false;
     const { due } = this;
     this.due = Due.write;
     const isSync = due >= Due.sync || this.chains.some(isCollectedOnDisk);

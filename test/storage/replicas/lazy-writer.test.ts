@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Operation, OperationKind } from '../../../proto/entry/operation.ts';
 import { LevelMessageStore } from '../../../storage/messages/level-message-store.ts';
 import type { LevelReplicaLog } from '../../../storage/replicas/level-replica-log.ts';
 import { LevelReplicaStore } from '../../../storage/replicas/level-replica-store.ts';
@@ -15,7 +16,11 @@ async function withWriter() {
   const kv = new SimDatabase((run) => void setImmediate(run));
   const store = await LevelMessageStore.open(kv, turnQueue(), new Events(), new Space(), DATABASE_OPTIONS);
   const timers: (() => void)[] = [];
-  const replicas = await LevelReplicaStore.open(kv, store, (_delayMs, run) => void timers.push(run));
+  const delaysMs: number[] = [];
+  const replicas = await LevelReplicaStore.open(kv, store, (delayMs, run) => {
+    timers.push(run);
+    delaysMs.push(delayMs);
+  });
   const [log, other] = [1, 2].map((queueId) => replicas.open(queueId, new ReplicaListener()));
   const append = async (to: LevelReplicaLog, position: number): Promise<void> => {
     to.append(publish(position));
@@ -29,7 +34,8 @@ async function withWriter() {
   log!.commit(0, []);
   log!.settle(0, 0);
   const before = store.database.commits;
-  return { log: log!, other: other!, append, endTimers, timers, commits: () => store.database.commits - before };
+  const commits = (): number => store.database.commits - before;
+  return { log: log!, other: other!, append, endTimers, timers, delaysMs, commits };
 }
 
 test('the marks of a busy queue cause no commit', async () => {
@@ -58,4 +64,30 @@ test('marks get a commit of their own if no other one follows, and then no timer
   assert.equal(commits(), 0);
   await endTimers();
   assert.deepEqual([commits(), log.isWritten, timers.length], [1, true, 0]);
+});
+
+test('a watermark that confirms a message is due soon, and one that only applies settles waits for seconds', async () => {
+  const { log, endTimers, delaysMs } = await withWriter();
+  await endTimers();
+  assert.equal(delaysMs.at(-1), 20);
+  await endTimers();
+  log.append(Operation.of(OperationKind.settle, 1, 1, true, [0, 0]));
+  await until(() => log.isWritten);
+  log.commit(1, []);
+  await endTimers();
+  assert.deepEqual([delaysMs.at(-1), log.isWritten], [2000, false]);
+  await endTimers();
+  assert.equal(log.isWritten, true);
+});
+
+test('the timer of marks that have joined a commit does not cut the wait of later marks short', async () => {
+  const { log, other, append, endTimers, timers, commits } = await withWriter();
+  await endTimers();
+  const [outdated] = timers.splice(0);
+  await append(other, 0);
+  other.commit(0, []);
+  await endTimers();
+  outdated!();
+  await turns(10);
+  assert.deepEqual([commits(), log.isWritten, other.isWritten], [1, true, false]);
 });
