@@ -5,17 +5,21 @@
  * garbage. A node with a few hundred messages a second, or with a purged backlog, would keep its largest heap for ever.
  *
  * In: the load of the event loop, the memory of V8, and an estimate of the memory that the broker needs. Out: empty
- * caches, and collections that shrink the heap. A steady load causes none, and neither does a node at rest.
+ * caches, collections that shrink the heap, and then a trim of malloc's memory. A steady load causes none, and neither
+ * does a node at rest.
  */
-import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { type GarbageCollector, garbageCollector } from '../base/garbage-collector.ts';
 import { systemRepeater } from '../base/repeaters.ts';
+import { trimFreeMemory } from './free-memory.ts';
 
 const LOOK_MS = 5000;
 /** The node must stay quiet for this many looks. A shorter pause is probably a part of the load. */
 export const QUIET_LOOKS = 6;
 /** V8 chooses the pages to compact by the result of the previous collection, and moves at most 12 MB in each. */
 export const COLLECTIONS = 6;
+/** The collections after these run only if they compact the heap. */
+const COLLECTIONS_MIN = 2;
 /** The smallest expected gain that is worth the collections. */
 const GAIN_BYTES_MIN = 16 * 1024 * 1024;
 /** A lower load is no reason for a collection when it ends. */
@@ -75,24 +79,24 @@ export class QuietRule {
 }
 
 /**
- * Starts a full collection that also compacts the heap, unless it is very large, and shrinks the young generation. It is incremental, so it does
- * not stop the event loop for long, however large the heap is. V8 has no call for this, but it starts such a collection
- * after one of the young generation if the first two flags are set.
+ * Returns whether a compaction is worth its pause, which is several times as long as that of another collection. The
+ * unused room in the pages of the old generation is known only after a collection.
  */
-export function startShrinking(collector: GarbageCollector): void {
-  const compact = getHeapStatistics().used_heap_size <= COMPACTED_BYTES_MAX ? '--compact' : '--no-compact';
-  setFlagsFromString(`--optimize-for-size --stress-incremental-marking ${compact}`);
-  collector.collectYoung();
-  setFlagsFromString('--no-optimize-for-size --no-stress-incremental-marking --compact');
+export function isWorthCompacting(): boolean {
+  const spaces = getHeapSpaceStatistics().filter(({ space_name: name }) => !name.startsWith('new_'));
+  const unusedBytes = spaces.reduce((sum, space) => sum + space.physical_space_size - space.space_used_size, 0);
+  return unusedBytes >= GAIN_BYTES_MIN && getHeapStatistics().used_heap_size <= COMPACTED_BYTES_MAX;
 }
 
 /**
- * With the help of V8's threads, a compaction can pause the event loop for a second on a busy machine, because their
- * priority is low (`v8-threads.ts`).
+ * Starts a full collection that also shrinks the young generation. It is incremental, so it does not stop the event loop
+ * for long, however large the heap is. V8 has no call for this, but it starts such a collection after one of the young
+ * generation if these flags are set.
  */
-function setCompactionParallel(isParallel: boolean): void {
-  const prefix = isParallel ? '--' : '--no-';
-  setFlagsFromString(`${prefix}parallel-compaction ${prefix}parallel-pointer-update`);
+export function startShrinking(collector: GarbageCollector): void {
+  setFlagsFromString('--optimize-for-size --stress-incremental-marking');
+  collector.collectYoung();
+  setFlagsFromString('--no-optimize-for-size --no-stress-incremental-marking');
 }
 
 /**
@@ -103,17 +107,22 @@ export function shrinkWhenQuiet(node: { readonly neededBytes: number; emptyCache
   const rule = new QuietRule(v8Bytes());
   const collector = garbageCollector();
   let before = performance.eventLoopUtilization();
-  let wasDue = false;
+  let dueLooks = 0;
   systemRepeater.every(LOOK_MS, () => {
     const now = performance.eventLoopUtilization();
     const load = performance.eventLoopUtilization(now, before).utilization;
     before = now;
     const isDue = rule.look({ load, v8Bytes: v8Bytes(), neededBytes: node.neededBytes });
-    if (isDue !== wasDue) setCompactionParallel(!isDue);
-    wasDue = isDue;
-    if (!isDue) return;
-    node.emptyCaches();
-    startShrinking(collector);
+    if (!isDue && dueLooks === 0) return;
+    dueLooks = isDue ? dueLooks + 1 : 0;
+    const isCompacting = isDue && isWorthCompacting();
+    // V8 reads this flag while the collection runs, so it stays until the next look.
+    setFlagsFromString(isCompacting || !isDue ? '--compact' : '--no-compact');
+    if (!isDue) trimFreeMemory();
+    else if (isCompacting || dueLooks <= COLLECTIONS_MIN) {
+      node.emptyCaches();
+      startShrinking(collector);
+    }
   });
 }
 

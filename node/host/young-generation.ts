@@ -96,6 +96,8 @@ export function keepCollectionsShort(unwrittenBytes: () => number): void {
   const rule = new GrowthRule();
   let factor = 1;
   setGrowthFactor(factor);
+  // These collections are too short to gain from other threads, for which they would wait on a busy machine.
+  setFlagsFromString('--no-parallel-scavenge');
   const observer = new PerformanceObserver((list) => {
     for (const entry of list.getEntries()) {
       const { kind } = (entry as CollectionEntry).detail;

@@ -79,8 +79,17 @@ for (const [name, phases, expected] of cases) {
   test(`a node ${name}`, () => assert.deepEqual(collectionsOf(phases), expected));
 }
 
+const url = (path: string): string => JSON.stringify(new URL(`../../node/${path}.ts`, import.meta.url).href);
+
+/** Runs a module in a new process, and parses its output. */
+function resultOf(script: string, ...flags: readonly string[]): unknown {
+  const words = [...flags, '--input-type=module', '-e', script];
+  const { stdout, stderr } = spawnSync(process.execPath, words, { encoding: 'utf8' });
+  assert.equal(stderr, '');
+  return JSON.parse(stdout);
+}
+
 test('the collection runs in later turns, and shrinks both generations', () => {
-  const url = (path: string): string => JSON.stringify(new URL(`../../node/${path}.ts`, import.meta.url).href);
   const script = `
     import { setTimeout } from 'node:timers/promises';
     import { getHeapSpaceStatistics } from 'node:v8';
@@ -105,7 +114,33 @@ test('the collection runs in later turns, and shrinks both generations', () => {
       if (turn % 20 === 0) startShrinking(collector);
     }
     console.log(JSON.stringify({ isDeferred: atOnce[1] >= before[1], isSmall: isSmall() }));`;
-  const { stdout, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' });
-  assert.equal(stderr, '');
-  assert.deepEqual(JSON.parse(stdout), { isDeferred: true, isSmall: true });
+  assert.deepEqual(resultOf(script), { isDeferred: true, isSmall: true });
+});
+
+test('a compaction is worth its pause only if the pages of the old generation have much unused room', () => {
+  const script = `
+    import { isWorthCompacting } from ${url('host/quiet-collections')};
+    let objects = Array.from({ length: 2_000_000 }, (_, count) => ({ count }));
+    const isWorthAfterCollections = () => (gc(), gc(), isWorthCompacting());
+    const isWorthWhenFull = isWorthAfterCollections();
+    objects = objects.filter(({ count }) => count % 100 === 0);
+    console.log(JSON.stringify([isWorthWhenFull, isWorthAfterCollections(), objects.length]));`;
+  assert.deepEqual(resultOf(script, '--expose-gc', '--no-compact'), [false, true, 20_000]);
+});
+
+const hasGlibc = 'glibcVersionRuntime' in (process.report.getReport() as { header: object }).header;
+
+test('free memory between used blocks returns to the system, without a warning', {
+  skip: !hasGlibc && 'only glibc keeps it',
+}, () => {
+  const script = `
+    import { trimFreeMemory } from ${url('host/free-memory')};
+    let buffers = Array.from({ length: 2000 }, () => Buffer.allocUnsafeSlow(50_000).fill(1));
+    buffers = buffers.filter((_, index) => index % 10 === 9);
+    gc(), gc();
+    const before = process.memoryUsage.rss();
+    const isTrimmed = trimFreeMemory();
+    console.log(JSON.stringify([isTrimmed, before - process.memoryUsage.rss() > 60e6, buffers.length]));`;
+  assert.deepEqual(resultOf(script, '--expose-gc'), [true, true, 200]);
+  assert.deepEqual(resultOf(script, '--expose-gc', '--no-experimental-ffi'), [false, false, 200]);
 });
