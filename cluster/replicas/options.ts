@@ -63,7 +63,7 @@ export interface ReplicationOptions {
   readonly after: (ms: number, run: () => void) => void;
   readonly liveness: ReplicationLiveness;
   readonly health: Pick<Health, 'severityOf' | 'isRelief' | 'subscribe'>;
-  readonly pace: Pick<Pace, 'wake'>;
+  readonly pace: Pick<Pace, 'wake' | 'isResting'>;
   readonly policies: QueuePolicies;
   /** Must subscribe to the metadata before the replication driver does. */
   readonly placement: QueuePlacement;

@@ -18,8 +18,10 @@ import { FrontEnd } from './amqp-clients.ts';
 
 interface Workload {
   readonly queueCount: number;
-  /** Unconfirmed messages of each queue's publisher. Without it, one publisher sends `RATE` messages a second. */
+  /** Unconfirmed messages of each queue's publisher. */
   readonly window?: number;
+  /** Without a window, one publisher sends this many messages a second. */
+  readonly rate?: number;
   readonly prefetch: number;
   readonly ackEvery: number;
   /** As many are counted as warm up V8 before. */
@@ -29,14 +31,14 @@ interface Workload {
 const WORKLOADS: Readonly<Record<string, Workload>> = {
   W1: { queueCount: 30, window: 1, prefetch: 10, ackEvery: 1, messageCount: 10_000 },
   MQ: { queueCount: 1, window: 200, prefetch: 500, ackEvery: 50, messageCount: 20_000 },
-  W3: { queueCount: 30, prefetch: 10, ackEvery: 1, messageCount: 3000 },
+  W3: { queueCount: 30, rate: 300, prefetch: 10, ackEvery: 1, messageCount: 3000 },
+  W0: { queueCount: 30, rate: 1, prefetch: 10, ackEvery: 1, messageCount: 24 },
 };
-const RATE = 300;
 const TOLERANCE = 1.05;
 const BUDGETS = join(repositoryRoot, 'test/sim/costs/budgets.json');
 
 /** Returns a function that lets the workload run until so many more messages are delivered. */
-async function begin(life: Backlog, { queueCount, window, prefetch, ackEvery }: Workload) {
+async function begin(life: Backlog, { queueCount, window, rate, prefetch, ackEvery }: Workload) {
   const { world, nodes } = life;
   const names = Array.from({ length: queueCount }, (_, i) => `queue ${i}`);
   for (const [i, name] of names.entries()) await life.declare({ ...QUORUM, name }, nodes[i % 3]!);
@@ -56,11 +58,11 @@ async function begin(life: Backlog, { queueCount, window, prefetch, ackEvery }: 
       for (; sentCount < tag + window; sentCount++) publish(name);
     });
   }
-  if (window === undefined) {
+  if (rate !== undefined) {
     const publish = frontEndOf(0).publisher(() => {});
     const next = (count: number): void => {
       publish(names[count % queueCount]!);
-      world.after(1000 / RATE, () => next(count + 1));
+      world.after(1000 / rate, () => next(count + 1));
     };
     world.after(100, () => next(0));
   }
