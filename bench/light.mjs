@@ -1,5 +1,5 @@
 // Measures clusters away from their best case: new nodes that compete for processor time, the two minutes after a burst,
-// and one message a second. `node bench/light.mjs`, after `npm run build`. It needs Linux, and takes about six minutes.
+// and one message a second. `node bench/light.mjs`, after `npm run build`. It needs Linux, and takes about seven minutes.
 // Each measurement of a new node starts a cluster. The light loads run on all brokers at the same time.
 import { resolve } from 'node:path';
 import { workloads } from './cluster/workloads.mjs';
@@ -95,10 +95,12 @@ async function measureQuiet() {
   const clusters = [];
   const latency = workloads.W3.figures.filter(({ unit }) => unit === 'ms');
   const memory = less('RSS of the nodes at its end', 'MB', (it) => it.rssKib / 1024);
+  const addW0 = (when) =>
+    addScenario('W0', `${workloads.W0.title}, ${when}`, workloads.W0.figures, (i) =>
+      run(clusters[i], 'W0', 2 * seconds, 1),
+    );
   const steps = [
-    addScenario('W0', workloads.W0.title, workloads.W0.figures, (i) =>
-      run(clusters[i], 'W0', 2 * seconds, seconds / 3),
-    ),
+    addW0('on new nodes'),
     addScenario('W1', 'as a burst, on all brokers at once', workloads.W1.figures, (i) =>
       run(clusters[i], 'W1', seconds),
     ),
@@ -106,6 +108,7 @@ async function measureQuiet() {
       const figures = await run(clusters[i], 'W3', options.rest);
       return { ...figures, rssKib: clusters[i].pids.reduce((sum, pid) => sum + readMemory(pid).rssKib, 0) };
     }),
+    addW0('afterwards'),
   ];
   for (let round = 1; round <= options.rounds; round++) {
     for (const index of subjects.keys()) clusters[index] = await start(index);
