@@ -46,7 +46,8 @@ async function start(index, erlangFlags = '') {
   WarrenNode.checkout = resolve(checkout);
   const cluster = Object.assign(new clusterKinds[kind](workshop, 3), fields);
   // Erlang's busy waiting would count as processor time.
-  cluster.variables = { RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: `+sbwt none +sbwtdcpu none +sbwtdio none ${erlangFlags}` };
+  const flags = `+sbwt none +sbwtdcpu none +sbwtdio none ${erlangFlags}`;
+  if (kind === 'rabbitmq') cluster.variables = { RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: flags };
   await cluster.start();
   titles[index] = cluster.title;
   return cluster;
