@@ -4,6 +4,8 @@ import type { PlantedFault } from './fault.ts';
 const ROOM = 'node/broker/alarms/disk-room.ts';
 const ALARMS = 'node/broker/alarms/peer-alarms.ts';
 const DATABASE = 'storage/database/database.ts';
+const PIECES = 'storage/bodies/shared-pieces.ts';
+const PIECE_MODEL = { test: 'storage/bodies/shared-pieces.test.ts' };
 const SHARES = { test: 'broker/alarms/disk-room.test.ts' };
 const NODE = { test: 'limits/disk-alarm.test.ts' };
 const REFUSED = { test: 'storage/database/refused-appends.test.ts' };
@@ -92,6 +94,12 @@ export const DISK_FAULTS: readonly PlantedFault[] = [
     REFUSED,
   ),
   fault('a tie whose messages wait keeps its settles', DATABASE, '!this.refused.has(tie) &&', '', REFUSED),
+  fault('a piece stays until its last share is deleted', PIECES, 'if (count <= 0)', 'if (count <= 1)', {
+    test: 'sim/shared-pieces.test.ts',
+  }),
+  fault('a share needs equal bytes', PIECES, '.equals(piece)) continue', ') continue', PIECE_MODEL),
+  fault('a lost count is not zero', PIECES, '? 0 : Infinity', '? 0 : 0', PIECE_MODEL),
+  fault('a repeated commit counts its shares once', PIECES, 'if (batch.isShared) return null;', '', PIECE_MODEL),
   fault(
     'a body file is rewritten only when it is half dead',
     'storage/reclaim/reclaimer.ts',
