@@ -61,12 +61,15 @@ export class SharedPieces {
     const offered = new Map(offers.map(({ index, piece, checksum }) => [index, { id: idOf(piece, checksum), piece }]));
     const ids = new Set(offered.values().map(({ id }) => id));
     const names = new Set(batch.keys.filter((key) => this.bounds.includes(key)).map(nameOf));
-    const [stored, held] = await Promise.all([
+    const holding = this.find(names, copyKeyOf, (key, value) => readShare(key, value)?.id ?? null);
+    const countedWith = (held: Awaited<typeof holding>) =>
+      ids.union(new Set(held.values().filter((id) => id !== null)));
+    const [stored, held, counts] = await Promise.all([
       this.find(ids, pieceKey, (key, value) => (isSealed(key, value) ? value.subarray(VALUE_HEADER_BYTES) : null)),
-      this.find(names, copyKeyOf, (key, value) => readShare(key, value)?.id ?? null),
+      holding,
+      holding.then((held) => this.find(countedWith(held), countKey, readCount)),
     ]);
-    const counted = ids.union(new Set(held.values().filter((id) => id !== null)));
-    const counts = await this.find(counted, countKey, readCount);
+    const counted = countedWith(held);
     // Without its count, a piece stays until a repair has counted its shares.
     for (const id of counted) if (!counts.has(id)) counts.set(id, ids.has(id) && !stored.has(id) ? 0 : Infinity);
     const added = new Map<string, Buffer>();
