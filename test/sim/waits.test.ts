@@ -24,8 +24,9 @@ test('a life without a shortage has no standstill, and its seed decides its cour
 
 test('a node that stops reading from its clients is a standstill', async (t) => {
   const { relent } = Producer.prototype;
+  const receive = t.mock.method(SimSocket.prototype, 'receive');
   t.mock.method(Producer.prototype, 'relent', function (this: Producer) {
-    t.mock.method(SimSocket.prototype, 'receive', () => {});
+    receive.mock.mockImplementation(() => {});
     relent.call(this);
   });
   await assert.rejects(waits(3, { habit: 'backlog', isShort: false }), /no drain.*jobs of backlog-1 are stuck or lost/);
