@@ -10,7 +10,7 @@ import { invariant } from '../../proto/base/invariant.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../proto/base/time/turn-queue.ts';
 import { MESSAGE_OVERHEAD_BYTES, type Message } from '../../proto/entry/message.ts';
 import { QueuedMessage, StoreState } from '../../proto/entry/queued-message.ts';
-import type { ReturnPages, ReturnRow } from '../../proto/entry/return-row.ts';
+import { applyReturnRow, type ReturnPages, type ReturnRow, returnRowOf } from '../../proto/entry/return-row.ts';
 import type { LogBarrier, MessageStore, QueueLog, QueueLogListener, RecoveredQueue } from './message-store.ts';
 import { ReturnTable } from './return-table.ts';
 
@@ -113,10 +113,12 @@ class MemoryLane {
     if (this.gaps > GAPS_MAX && this.gaps * 2 > this.kept.length) this.pack();
   }
 
-  /** Replaces the stored message, because a read has given the queue a copy. */
+  /** Takes only the row. `item` may be a copy from a read, or have nothing but that row. */
   requeue(item: QueuedMessage): void {
     const kept = this.kept[this.indexOf(item.position)];
-    if (kept?.item.position === item.position) kept.item = item;
+    if (kept?.item.position !== item.position || kept.item === item) return;
+    kept.item = copyOf(kept);
+    applyReturnRow(kept.item, returnRowOf(item));
   }
 
   private pack(): void {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import { QueuedMessage, StoreState } from '../../../proto/entry/queued-message.ts';
 import { returnRowOf } from '../../../proto/entry/return-row.ts';
 import { DamageError } from '../../../storage/database/key-value.ts';
 import { Prefix } from '../../../storage/database/message-keys.ts';
@@ -96,6 +96,18 @@ for (const [name, open] of [
       [3, 2, 1, DUE_MS],
       [4, 2, 1, DUE_MS],
     ]);
+  });
+
+  test(`${name}: a requeue changes only the row of a message`, async () => {
+    const bench = await open();
+    const { bodyBytes, arrivedAtMs } = bench.add(0);
+    await bench.written();
+    const row = new QueuedMessage(0, 0, null, 0, true, 0, 0, 0);
+    row.storeState = StoreState.stored;
+    bench.giveBack(row);
+    assert.deepEqual(await bench.rows(), [[0, 2, 1, DUE_MS]]);
+    const [read] = await readWhole(bench.log, bench.listener);
+    assert.deepEqual([read!.bodyBytes, read!.arrivedAtMs], [bodyBytes, arrivedAtMs]);
   });
 }
 
