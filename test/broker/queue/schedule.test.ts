@@ -1,11 +1,13 @@
 /** Messages with `x-opt-delivery-time` on one leader. The tests control the clock and the commits. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { mock, test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import * as fc from 'fast-check';
 import { NodeShares } from '../../../node/broker/base/shares.ts';
 import type { Place, Slice } from '../../../node/broker/queue/inspection/browser.ts';
 import { SCHEDULED_LANE } from '../../../node/broker/queue/lanes/ready-lanes.ts';
 import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
+import { WindowBudget } from '../../../node/broker/queue/pager/window-budget.ts';
 import { PublishOutcome, SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
@@ -16,6 +18,11 @@ import { BY_KEY, RETRY, Scene } from './group-scene.ts';
 const HOUR_MS = 3_600_000;
 const DEAD = { 'dead-letter-exchange': 'dead' };
 const SMALL = { limits: { windowBytesMax: 4000 } };
+/** An idle queue keeps this window. */
+const roomy = (bytes: number): BenchOptions => ({
+  windows: new WindowBudget(bytes, 1e9, { unwrittenBytes: 0 }),
+  limits: { windowBytesMax: bytes },
+});
 const timeHeader = (value: FieldValue): FieldTable => [['x-opt-delivery-time', value]];
 const many = (count: number): string => Array.from({ length: count }, (_, i) => `far${i}`).join(' ');
 
@@ -205,7 +212,7 @@ test('a crash marks only those scheduled messages as redelivered whose time had 
   );
 });
 
-test('a message in the lane of the schedule that has no time, as of priority 255 in level 20, is ready at once', () => {
+test('a message in the lane of the schedule that has no time, as of priority 253 in level 20, is ready at once', () => {
   const jobs = new Jobs({}, { arguments: { 'x-max-priority': 255 } });
   jobs.send('a b', { priority: 255 });
   jobs.settle();
@@ -268,4 +275,79 @@ test('each message is delivered exactly at its time, whatever leaves memory or r
     pass(200_000);
   });
   await fc.assert(property, { seed: 50, numRuns: 30 });
+});
+
+test('a schedule whose positions alone fill the share is not read again and again', () => {
+  const jobs = new Jobs({}, { ...SMALL, shares: { shares: new NodeShares(40_000), largeQueues: new Set() } });
+  jobs.consume({ isAutoAck: true });
+  const headers = timeHeader({ t: 'l', v: jobs.clock.wallMs() + HOUR_MS });
+  for (const name of many(5000).split(' ')) {
+    jobs.send(name, { headers });
+    jobs.send('ready');
+  }
+  jobs.settle();
+  jobs.restart();
+  assert.equal(jobs.consume({ isAutoAck: true }).pass(60_000).got(), '');
+  jobs.setPolicy({ 'max-length': 100 });
+  assert.deepEqual(jobs.pass(60_000).counts, [0, 100]);
+  assert.ok(jobs.queue.counters.diskReads < 50_000, `${jobs.queue.counters.diskReads} were read`);
+  assert.equal(jobs.pass(HOUR_MS).got().split(' ').length, 100);
+});
+
+test('a queue gets its first replicas while it fetches scattered due messages', () => {
+  const jobs = new Jobs({}, roomy(50_000));
+  for (let i = 0; i < 6; i++) jobs.plan('near', 1000).plan(many(500), HOUR_MS);
+  jobs.send(many(3000), { deliveryMode: 1 });
+  jobs.advance(800);
+  let [count, isDone] = [0, false];
+  (jobs.queue as LocalQueue).closeForReplication(
+    () => (isDone = true),
+    (items, next) => {
+      count += items.length;
+      next();
+    },
+  );
+  jobs.settle();
+  assert.deepEqual([count, isDone], [3000, true]);
+});
+
+test('large messages among many small ones do not all come into memory before they are due', () => {
+  const jobs = new Jobs({}, roomy(200_000)).plan(many(5000), HOUR_MS);
+  for (let i = 0; i < 30; i++) jobs.plan('large', 1000, { body: 'x'.repeat(100_000) });
+  const { pager } = (jobs.pass(999).queue as LocalQueue).contents;
+  assert.ok(pager.memoryBytes < 400_000, `${pager.memoryBytes} bytes`);
+  assert.deepEqual(jobs.pass(1).counts, [30, 5000]);
+});
+
+test('a large message is read only with a loan, and does not wait in memory for its time or for the disk', async () => {
+  const jobs = new Jobs({}, SMALL).plan('large', 1000, { body: 'x'.repeat(1_000_000) });
+  const pass = async (ms: number): Promise<void> => {
+    for (let left = ms; left > 0; left -= 50) await setImmediate(jobs.pass(50)); // a loan is granted asynchronously
+    jobs.settle();
+  };
+  jobs.otherQueues = 10_000;
+  jobs.restart();
+  const { contents, counters } = jobs.queue as LocalQueue;
+  const borrow = mock.method(jobs.context.largeReads, 'borrow');
+  await pass(950);
+  const { diskReads } = counters;
+  assert.deepEqual([contents.pager.memoryBytes, borrow.mock.callCount()], [0, diskReads]);
+  const busyDisk = mock.getter(jobs.store, 'unwrittenBytes', () => 1e9);
+  await pass(1000);
+  assert.deepEqual([jobs.counts, contents.pager.memoryBytes, counters.diskReads], [[0, 1], 0, diskReads]);
+  busyDisk.mock.restore();
+  await pass(100);
+  assert.deepEqual(jobs.counts, [1, 0]);
+});
+
+test('the priorities 254 and 255 keep their lane of level 20, so new messages do not overtake a stored backlog', () => {
+  const jobs = new Jobs({}, { arguments: { 'x-max-priority': 255 } });
+  jobs.send('high1 high2', { priority: 255 });
+  jobs.send('low', { priority: 253 });
+  jobs.settle();
+  for (const item of jobs.store.logs.get(jobs.queue.id)!.disk.records.values())
+    if (item.position < 3) Object.assign(item, { lane: 254 });
+  jobs.restart();
+  jobs.send('high3', { priority: 255 });
+  assert.equal(jobs.consume().got(), 'high1 high2 high3 low');
 });

@@ -255,11 +255,15 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
     return this.schedule;
   }
 
-  /** Makes a scheduled message ready, unless it has expired while it waited. Like a publish, it waits for the disk. */
+  /** Like a publish, a due message waits for the disk. */
+  get takesDue(): boolean {
+    const { store, limits } = this.context;
+    return this.boundPlanner?.mayDeliver !== false && store.unwrittenBytes <= limits.unwrittenBytesMax;
+  }
+
+  /** Makes a scheduled message ready, unless it has expired while it waited. */
   onDue(item: QueuedMessage): boolean {
-    const { eviction, context } = this;
-    if (this.boundPlanner?.mayDeliver === false || context.store.unwrittenBytes > context.limits.unwrittenBytesMax)
-      return false;
+    const { eviction } = this;
     const isDead = item.death !== null || eviction.isExpired(item);
     if (isDead && !eviction.mayDie) return false;
     this.schedule!.remove(item);

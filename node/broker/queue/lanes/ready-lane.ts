@@ -160,8 +160,8 @@ export class ReadyLane {
   /** Estimates the size of the next message that is read. */
   get nextBytes(): number {
     const { first } = this;
-    const { gap } = this.arrivals;
-    return first?.message === null ? first.bodyBytes : Math.floor(gap.bytes / (gap.count || 1));
+    const { bytes, count } = this.scheduled?.onDisk ?? this.arrivals.gap;
+    return first?.message === null ? first.bodyBytes : Math.floor(bytes / (count || 1));
   }
 
   /** Returns the read that the consumers need most, or null. The caller must start it. */

@@ -27,17 +27,18 @@ const QUORUM_PRIORITY_MAX = 31;
 /** With weighted priorities, the oldest message is delivered after this many high ones. */
 const HIGH_WEIGHT = 2;
 
-/** The lane of the messages that wait for their delivery time. It has the lowest rank. */
-export const SCHEDULED_LANE = PART_LANE - 1;
 /** The lane of the highest priority. Scheduled messages get it when they are due, unless their queue has groups. */
-export const DUE_LANE = PART_LANE - 2;
+export const DUE_LANE = PART_LANE - 1;
+/** The lane of the messages that wait for their delivery time. It has the lowest rank. Its priority uses the lane below. */
+export const SCHEDULED_LANE = PART_LANE - 2;
 
 /** Returns the lane of a message. @param priority -1 if it has none */
 export function laneOf(priority: number, { maxPriority, behaviour: { priorities } }: QueueSettings): number {
   if (priority < 0) return 0;
   if (priorities === 'strict') return swapNormal(Math.min(priority, QUORUM_PRIORITY_MAX));
   if (priorities === 'weighted') return priority > NORMAL_PRIORITY ? NORMAL_PRIORITY + 1 : 0;
-  return Math.min(priority, maxPriority, DUE_LANE);
+  const lane = Math.min(priority, maxPriority, DUE_LANE);
+  return lane === SCHEDULED_LANE ? lane - 1 : lane;
 }
 
 /** Converts a priority of a quorum queue to its lane, and a lane to its priority. */
@@ -154,7 +155,7 @@ export class ReadyLanes implements LaneOwner {
   claim(item: QueuedMessage): void {
     const { arrivals, scheduled } = this.laneOf(item.lane);
     if (scheduled === null) arrivals.claim(item);
-    else scheduled.claim(item); // up to level 20, the highest priority had this lane
+    else scheduled.claim(item); // up to level 20, priority 253 had this lane
   }
 
   handedOutBelow(lane: number): number {
@@ -227,7 +228,10 @@ export class ReadyLanes implements LaneOwner {
     if (isWanted) this.allowFirstRead();
     this.isWanted = isWanted;
     const { lanes } = this;
-    for (let i = 0; i < lanes.length; i++) lanes[i]!.reads.start(nowMs < this.noReadBeforeMs ? null : lanes[i]!);
+    for (let i = 0; i < lanes.length; i++) {
+      const lane = lanes[i]!;
+      lane.reads.start(nowMs < this.noReadBeforeMs && lane.scheduled === null ? null : lane);
+    }
   }
 
   /**

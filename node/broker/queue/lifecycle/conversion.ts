@@ -66,11 +66,10 @@ function read(
   done: (until: number) => void,
 ): void {
   const lane = lanes.at(-1);
+  lane?.reads.start(null); // the queue has no turns any more, so its own reads must end first
   if (lane === undefined) done(range.until);
-  else if (lane.reads.isBusy) {
-    lane.reads.start(null); // the queue has no turns any more
-    log.barrier({ onBarrier: () => read(log, lanes, range, slice, done) }, 0);
-  } else {
+  else if (lane.reads.isBusy) log.barrier({ onBarrier: () => read(log, lanes, range, slice, done) }, 0);
+  else {
     lanes.pop();
     lane.reads.scan({
       ...range,

@@ -18,7 +18,7 @@ import { ENTRY_BYTES } from '../../base/limits.ts';
 import type { QueueContext } from '../context.ts';
 import { PositionList } from '../lanes/position-list.ts';
 import { SCHEDULED_LANE } from '../lanes/ready-lanes.ts';
-import { type LaneReads, READ_BYTES_MAX, READ_COUNT_MAX, type Read } from '../pager/lane-reads.ts';
+import { type LaneReads, READ_BYTES_MAX, type Read } from '../pager/lane-reads.ts';
 import type { Pager } from '../pager/pager.ts';
 import type { QueueShare } from '../queue-share.ts';
 import { deliveryTimeOf } from './delivery-time.ts';
@@ -33,6 +33,8 @@ const NEAR_ROWS_MAX = 100_000;
 const INDEXED_MS = 10 * NEAR_MS;
 /** Maximum number of messages that leave each heap in one turn. */
 const MOVES_PER_TURN_MAX = 1024;
+/** Messages per read of a scan. More of them would survive collections, and make the heap grow. */
+const SCAN_COUNT_MAX = 256;
 /** The pause after which a due message is tried again. */
 const RETRY_MS = 50;
 /** The memory of an entry in a heap, and of a range of positions. */
@@ -45,6 +47,7 @@ export interface ScheduleOwner {
   readonly share: QueueShare;
   readonly persistent: { add(count: number, bytes: number): void };
   readonly traffic: { onSkipped(): void };
+  readonly takesDue: boolean;
   /** Removes a due message that has its content from the schedule. Returns false if that is not possible now. */
   onDue(item: QueuedMessage): boolean;
 }
@@ -58,7 +61,7 @@ export class Schedule extends PositionList {
   private readonly later = new DueHeap();
   private readonly near = new DueHeap();
   private readonly soon = new DueHeap();
-  /** The positions in `soon`. Their contents stay in memory. */
+  /** The positions in `soon`. */
   private readonly expected = new Set<number>();
   /** The first due time that the heaps have left out. The lane is read again before it. */
   private omittedMs = NEVER;
@@ -124,7 +127,9 @@ export class Schedule extends PositionList {
       near.push(dueMs, position);
       if (dueMs > nowMs && near.length <= NEAR_ROWS_MAX) this.storeRow(dueMs, position);
     }
-    for (let count = 0, item = this.peek(nowMs); item !== null && contents.onDue(item); item = this.peek(nowMs)) {
+    for (let count = 0; contents.takesDue;) {
+      const item = this.peek(nowMs);
+      if (item === null || !contents.onDue(item)) break;
       if (++count === MOVES_PER_TURN_MAX) return 0;
     }
     if (left === 0) return 0;
@@ -150,17 +155,25 @@ export class Schedule extends PositionList {
       this.contents.traffic.onSkipped();
       if (this.get(position) === null) this.reads.want(position);
     }
-    return soon.length > 0 && soon.dueMs <= untilMs ? this.get(soon.position) : null;
+    if (soon.length === 0 || soon.dueMs > untilMs) return null;
+    const item = this.get(soon.position);
+    if (item === null) this.reads.want(soon.position); // a large content may have been freed again
+    return item;
   }
 
   private get hasRoom(): boolean {
-    return this.expected.size * (MESSAGE_OVERHEAD_BYTES + this.bytes / this.count) < this.contents.pager.listBytesMax;
+    return this.expected.size * this.meanBytes < this.contents.pager.listBytesMax;
+  }
+
+  private get meanBytes(): number {
+    return MESSAGE_OVERHEAD_BYTES + this.bytes / this.count;
   }
 
   private index(item: QueuedMessage): void {
     const dueMs = dueOf(item);
     this.latestMs = Math.max(this.latestMs, dueMs);
-    const isFull = this.contents.share.stops(this.indexBytes / ENTRY_BYTES);
+    // Only this heap counts as the part that grows. So it is never left empty, which would start the next scan.
+    const isFull = this.contents.share.stops((this.later.length * PAIR_BYTES) / ENTRY_BYTES);
     if (isFull && dueMs > this.context.clock.wallMs() + INDEXED_MS) this.omittedMs = Math.min(this.omittedMs, dueMs);
     else this.later.push(dueMs, item.position);
   }
@@ -174,8 +187,9 @@ export class Schedule extends PositionList {
 
   // Memory
 
-  override isNeeded({ position }: QueuedMessage): boolean {
-    return this.expected.has(position);
+  /** `hasRoom` knows only the mean size. A much larger content stays only within the window. */
+  override isNeeded({ position, bodyBytes }: QueuedMessage): boolean {
+    return this.expected.has(position) && bodyBytes <= Math.min(4 * this.meanBytes, this.contents.pager.listBytesMax);
   }
 
   /** A schedule that has outgrown its window frees each content once it is stored. Keeping it would only age garbage. */
@@ -186,7 +200,7 @@ export class Schedule extends PositionList {
       left--
     ) {
       const item = this.oldest!;
-      if (this.isNeeded(item)) this.rotate();
+      if (this.expected.has(item.position)) this.rotate();
       else if (item.storeState === StoreState.stored) this.free(item);
       else break;
     }
@@ -273,7 +287,7 @@ export class Schedule extends PositionList {
       this.unreadFrom = Math.max(this.unreadFrom, next);
       this.scan(next, until);
     };
-    if (this.isScanning) this.reads.scan({ from, until, countMax: READ_COUNT_MAX, bytesMax: READ_BYTES_MAX, done });
+    if (this.isScanning) this.reads.scan({ from, until, countMax: SCAN_COUNT_MAX, bytesMax: READ_BYTES_MAX, done });
   }
 }
 
