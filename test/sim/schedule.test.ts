@@ -94,3 +94,31 @@ test('jobs keep their time when their queue gets its first replicas and another 
     [...Array(5).fill(['small'.length, 'transient'.length]).flat(), large.length],
   );
 });
+
+test('a replicated queue without consumers dead-letters the scheduled jobs that expire or exceed its length', async () => {
+  const limits = {
+    'max-length': 5,
+    'message-ttl': 1000,
+    'dead-letter-exchange': '',
+    'dead-letter-routing-key': 'dead',
+  };
+  const life = await Backlog.begin({ ...QUORUM, policy: limits }, 0);
+  await life.declare({ ...QUORUM, name: 'dead' }, life.leader);
+  const dead = life.reader(life.leader, 'dead').consume();
+  await plan(life, 3, ['dropped', 2000]);
+  await plan(life, 1, ['expired', 3000]);
+  await plan(life, 4, ['far', MONTH_MS]);
+  await life.world.live(3000);
+  assert.deepEqual(dead.bodies, ['dropped', 'dropped', 'dropped', 'expired']);
+});
+
+test('a new leader marks only those scheduled jobs that the former one may have dead-lettered', async () => {
+  const limits = { 'max-length': 2, 'dead-letter-exchange': '', 'dead-letter-routing-key': 'dead' };
+  const life = await Backlog.begin({ ...QUORUM, policy: limits }, 0);
+  life.reader(life.leader).consume();
+  await plan(life, 1, ['older', 9000], ['dropped', 8000], ['newer', 9000]);
+  await killLeader(life);
+  const reader = life.reader(life.leader).consume();
+  await life.world.live(9000);
+  assert.deepEqual([reader.bodies, reader.marked], [['older', 'newer'], ['older']]);
+});

@@ -12,7 +12,7 @@
 
 import type { QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
 import { type QueuedMessage, StoreState } from '../../../../proto/entry/queued-message.ts';
-import type { QueueLog } from '../../../../storage/messages/message-store.ts';
+import type { QueueLog, RecoveredLane } from '../../../../storage/messages/message-store.ts';
 import { ENTRY_BYTES } from '../../base/limits.ts';
 import type { QueueTypeMeters } from '../../meters/broker-meters.ts';
 import type { DeathReason } from '../../meters/drops.ts';
@@ -116,7 +116,7 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
     this.requeuer = new Requeuer(this, queue.id, context);
     if (lanes.length > 0) this.lanes.delayFirstRead(context.firstReads.plan(context.clock.monotonicMs()));
     for (const lane of lanes) {
-      if (lane.lane === SCHEDULED_LANE) this.openSchedule().recover(lane, nextPosition);
+      if (lane.lane === SCHEDULED_LANE) this.recoverSchedule(lane, nextPosition);
       else this.lanes.recover(lane, nextPosition - 1);
       queue.counters.recovered += lane.count;
       this.persistent.add(lane.persistentCount ?? lane.count, lane.persistentBytes ?? lane.bodyBytes);
@@ -220,6 +220,7 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
       this.finish(item);
       return;
     }
+    if (item.lane === SCHEDULED_LANE) this.lanes.laneOf(item.lane).handOut(item); // the bound must include a dead letter
     // A length limit may not drop the same message again, and its group goes on without it.
     const needsMark = this.groups !== null && (reason === 'maxlen' || this.groups.needsMark(item));
     this.groups?.onFinished(item);
@@ -253,6 +254,15 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
     this.schedule ??= this.pager.manage(new Schedule(this, this.context));
     this.lanes.laneOf(SCHEDULED_LANE).scheduled = this.schedule;
     return this.schedule;
+  }
+
+  /** Only the dead letter of a length limit can have left before its time. Other queues need no marks by position. */
+  private recoverSchedule(recovered: RecoveredLane, nextPosition: number): void {
+    this.openSchedule().recover(recovered, nextPosition);
+    const { deadLetterExchange, overflow, maxLength, maxBytes } = this.settings;
+    if (deadLetterExchange === null || overflow !== 'drop-head' || (maxLength ?? maxBytes) === null) return;
+    const lane = this.lanes.laneOf(SCHEDULED_LANE);
+    lane.handedOutBelow = lane.reads.recoveredBelow = recovered.handedOutBelow;
   }
 
   /** Like a publish, a due message waits for the disk. */

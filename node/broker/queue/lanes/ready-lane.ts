@@ -85,7 +85,7 @@ export class ReadyLane {
   /** Returns the position after the next `count` new messages, or a lower one. Infinity if no others follow. */
   positionAfter(count: number): number {
     const { arrivals, handedOutBelow } = this;
-    if (count === 0) return handedOutBelow;
+    if (count === 0 || this.scheduled !== null) return handedOutBelow;
     const isOvertaken = this.passed !== null && this.passed.last > arrivals.firstPosition;
     if (count >= arrivals.count || isOvertaken) return Number.POSITIVE_INFINITY;
     return Math.max(handedOutBelow, arrivals.positionAfter(count));
