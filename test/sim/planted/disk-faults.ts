@@ -19,7 +19,7 @@ const fault = (name: string, file: string, from: string, to: string, by: Planted
 });
 
 export const DISK_FAULTS: readonly PlantedFault[] = [
-  fault('an alarm blocks the large queues', ROOM, 'room.largeQueues.includes(definition.id)', 'false', NODE),
+  fault('an alarm blocks the large queues', ROOM, 'this.largeQueues.has(definition.id)', 'false', NODE),
   fault(
     'large vhosts leave room for small ones',
     ROOM,
