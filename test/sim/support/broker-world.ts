@@ -442,6 +442,9 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
    * the change of leader would drop a delivery without acknowledgement that is in transit.
    */
   async drain(plan: QueuePlan): Promise<Set<Copy>> {
+    // The alarm of a late fault ends by itself, and holds dead letters until then.
+    const hasAlarm = (node: SimNode): boolean => (this.brokerOf(node)?.broker?.alarms.reason ?? null) !== null;
+    for (let left = 6; left > 0 && this.nodes.some(hasAlarm); left--) await this.live(500);
     const found = new Set<Copy>();
     const connection = this.connect()!;
     const holder = connection.nextHolderId;
