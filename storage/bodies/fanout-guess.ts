@@ -4,8 +4,9 @@
  * only time or space: the first copy of a piece that arrives without warning stays with its queue.
  */
 
+const SLOT_BITS = 19;
 /** A hash table with linear probing, of 2 MiB. A slot has the high bits of a checksum, and the tag of its first queue. */
-const SLOTS = 2 ** 19;
+const SLOTS = 2 ** SLOT_BITS;
 /** The table is then emptied. A restore writes queue after queue, so it shares only if each has fewer pieces: 24 to 96 GiB. */
 const USED_MAX = (3 / 4) * SLOTS;
 const TAG_MASK = 0xfff;
@@ -21,7 +22,8 @@ export class FanoutGuess {
     if (this.slots === null || this.used === USED_MAX) [this.slots, this.used] = [new Int32Array(SLOTS), 0];
     const { slots, credits } = this;
     const [high, tag] = [checksum & ~TAG_MASK, tagOf(queueId)];
-    let at = checksum % SLOTS;
+    // Without the mixing, neighbouring slots would have similar high bits, and match by chance.
+    let at = Math.imul(checksum, 0x9e37_79b1) >>> (32 - SLOT_BITS);
     while (slots[at] !== 0 && (slots[at]! & ~TAG_MASK) !== high) at = (at + 1) % SLOTS;
     if (slots[at] === 0) {
       slots[at] = high | tag;

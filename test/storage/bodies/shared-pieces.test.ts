@@ -253,6 +253,16 @@ test('a queue stops sharing 64 pieces after the last sign of a fanout', () => {
   assert.equal(Array.from({ length: 100 }, () => guess.take(1)).lastIndexOf(true), 63);
 });
 
+test('fewer than one in a hundred pieces are offered if no two queues have the same', () => {
+  const [guess, random] = [new FanoutGuess(), new SeededRandom(1)];
+  let count = 0;
+  for (let i = 0; i < 390_000; i++) {
+    guess.note(i % 10, random.below(2 ** 16) * 2 ** 16 + random.below(2 ** 16));
+    if (guess.take(i % 10)) count++;
+  }
+  assert.ok(count < 3900, `${count} offers`);
+});
+
 test('the guess remembers 393,216 pieces, and then begins again', () => {
   const guess = new FanoutGuess();
   const checksumOf = (number: number): number => crc32(String(number));
