@@ -53,7 +53,8 @@ export class SharedPieces {
       this.guess.note(queueIdOf(keys[index]!), checksum);
       offers.push({ index, piece: values[index]!.subarray(start), checksum });
     }
-    return offers.filter(({ index }) => this.guess.take(queueIdOf(keys[index]!)));
+    // A repair fetches a piece to the place of its former share. The guess may have forgotten that fanout.
+    return offers.filter(({ index }) => this.guess.take(queueIdOf(keys[index]!)) || this.bounds.includes(keys[index]!));
   }
 
   /** Changes the batch, unless it fails. No other write may run until that batch is written. */

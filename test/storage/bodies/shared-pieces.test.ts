@@ -182,6 +182,7 @@ describe('shared pieces', ON_LINUX, () => {
   test('the scrub names each queue of a damaged piece, and a new copy for one of them repairs all', async (t) => {
     const piece = randomBytes(PIECE_BYTES);
     const world = await threeQueues(t, piece);
+    await world.restart(); // the node forgets the fanout
     flip(world.files[0]!);
     assert.deepEqual(await damagedQueues(world), [1, 2, 3]);
     await world.write(deletions(0, [2]));
