@@ -79,6 +79,7 @@ export async function brokers(seed: number, variant: Variant = {}): Promise<Brok
     // A queue keeps one message in memory, whatever its size.
     windowBytesMax: largeOneIn > 1000 ? random.pick([3000, 30_000, 1_000_000]) : 1_000_000,
     isLevel: random.oneIn(40) || isAlone || hasDamage || (hasTransient && seed % 3 === 0) || kind === 1 || kind === 6,
+    sharesPieces: kind === 1 || kind === 6,
     limits: kind === 3 || kind === 6 ? shrunk(new Random(seed, 28), SMALL_LIMITS) : {},
   });
   const cutsLinks = variant.hasIsolation || variant.hasAbsences || variant.hasTroubles;

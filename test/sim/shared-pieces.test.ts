@@ -10,9 +10,7 @@ import { Refusal } from '../../node/broker/base/refusal.ts';
 import { SeededRandom } from '../../proto/base/random/seeded-random.ts';
 import { Prefix } from '../../storage/database/message-keys.ts';
 import { message } from '../broker/support/messages.ts';
-import { Space } from '../storage/support.ts';
 import { caseCount } from '../support/case-count.ts';
-import { SharingDatabase } from '../support/storage/sharing-database.ts';
 import { BrokerWorld } from './support/broker-world.ts';
 import { MIRRORED, QUORUM, Reader, SINGLE } from './support/sim-backlog.ts';
 import { databaseOf } from './support/sim-broker-stores.ts';
@@ -32,12 +30,7 @@ for (let seed = 1; seed <= caseCount({ short: 1, long: 10 }); seed++) {
       tailBytesMax: 20_000,
       windowBytesMax: 400_000,
       isLevel: true,
-      mediumOf: async ({ disk }) => ({
-        database: await SharingDatabase.open(databaseOf(disk)),
-        space: new Space(),
-        onNoSpace() {},
-        onSpaceBack() {},
-      }),
+      sharesPieces: true,
     });
     const random = new SeededRandom(seed);
     const nodes = ['a@h', 'b@h', 'c@h'].map((name) => world.addNode(name));

@@ -36,6 +36,8 @@ export interface BrokerPartOptions {
   readonly windowBytesMax: number;
   /** Queues use the database format of production, which is slower to simulate. */
   readonly isLevel: boolean;
+  /** That database stores equal pieces of bodies once. */
+  readonly sharesPieces?: boolean;
   /** Replaces limits of the broker, also those that follow from `windowBytesMax`. */
   readonly limits?: Partial<Limits>;
   /** Gives that database a disk with a capacity. Absent: a disk is full only after `SimStores.setFull`. */

@@ -16,6 +16,7 @@
  */
 import assert from 'node:assert/strict';
 import type { Message } from '../../../proto/entry/message.ts';
+import { PART_BODY_BYTES } from '../../../proto/entry/part-entry.ts';
 import type { HeldMessage } from '../../../proto/peer/queue-frames.ts';
 import type { SimConnection } from './sim-connection.ts';
 
@@ -393,6 +394,7 @@ export function holdOf(connection: SimConnection, holderId: number, { epoch, pos
   return `${holderOf(connection, holderId)}${epoch} ${position}`;
 }
 
+/** After its first piece, a long body equals a third of the others, so that links and disks share these pieces. */
 export function bodyOf(id: number, bytes: number): Buffer {
-  return bytes === 0 ? Buffer.alloc(0) : Buffer.alloc(bytes, `${id} `);
+  return Buffer.alloc(bytes, `${id} `).fill(`${id % 3} of 3 `, Math.min(bytes, PART_BODY_BYTES));
 }

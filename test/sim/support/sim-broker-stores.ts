@@ -14,6 +14,7 @@ import { LevelReplicaStore } from '../../../storage/replicas/level-replica-store
 import type { ReplicaStore } from '../../../storage/replicas/replica-store.ts';
 import type { SimDisk } from '../../cluster/sim-raft-store.ts';
 import { DATABASE_OPTIONS, Space } from '../../storage/support.ts';
+import { SharingDatabase } from '../../support/storage/sharing-database.ts';
 import { noSpaceError, SimDatabase } from '../../support/storage/sim-database.ts';
 import type { Process } from './sim-node.ts';
 import { SimReplicas } from './sim-replicas.ts';
@@ -49,6 +50,7 @@ export interface SimMedium extends Omit<MessageStoreEvents, 'onFatal'> {
 
 interface StoreOptions {
   readonly isLevel: boolean;
+  readonly sharesPieces?: boolean;
   readonly mediumOf?: (process: Process) => Promise<SimMedium>;
 }
 
@@ -103,15 +105,16 @@ export function openSimStores(
 
 async function openLevel(
   process: Process,
-  { mediumOf }: StoreOptions,
+  { mediumOf, sharesPieces }: StoreOptions,
   onFatal: (error: Error) => void,
 ): Promise<SimStores> {
   const { machine, disk, diskSchedule, turn } = process;
   const volume = volumeOf(disk);
   volume.schedule = inOrder(diskSchedule);
   const { database } = volume;
+  const kv = sharesPieces === true ? await SharingDatabase.open(database) : database;
   const space = new SimSpace(process);
-  const medium = mediumOf ? await mediumOf(process) : { database, space, onNoSpace() {}, onSpaceBack() {} };
+  const medium = mediumOf ? await mediumOf(process) : { database: kv, space, onNoSpace() {}, onSpaceBack() {} };
   const patience: Patience = {
     pause: (run) => machine.after(PAUSE_MS, run),
     nowMs: () => process.clock.monotonicMs(),

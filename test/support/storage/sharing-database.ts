@@ -1,8 +1,14 @@
-/** Shares pieces on a simulated disk, as `BodyDatabase` does on a real one. The pieces stay under their own keys. */
+/**
+ * Shares pieces on a simulated disk, as `BodyDatabase` does on a real one. The pieces stay under their own keys. Before
+ * each commit, it checks that the counts are exact.
+ */
+import assert from 'node:assert/strict';
 import { loadShareBounds } from '../../../storage/bodies/body-start.ts';
 import { joinShare, pieceKey, readShare } from '../../../storage/bodies/piece-rows.ts';
 import { SharedPieces } from '../../../storage/bodies/shared-pieces.ts';
+import { VALUE_HEADER_BYTES } from '../../../storage/database/checksum.ts';
 import type { KeyRange, KeyValue, ReadDone, WriteBatch, WriteDone } from '../../../storage/database/key-value.ts';
+import { Prefix } from '../../../storage/database/message-keys.ts';
 import { keyAfter, readAll } from '../../../storage/database/read-all.ts';
 import { WrappedDatabase } from '../wrapped-database.ts';
 import type { SimDatabase } from './sim-database.ts';
@@ -25,6 +31,7 @@ export class SharingDatabase extends WrappedDatabase {
   }
 
   override write(batch: WriteBatch, isSync: boolean, done: WriteDone): void {
+    this.checkCounts();
     const offers = this.pieces.offersIn(batch);
     if (offers === null) super.write(batch, isSync, done);
     else this.pieces.share(batch, offers).then(() => super.write(batch, isSync || batch.isSync, done), done);
@@ -42,6 +49,26 @@ export class SharingDatabase extends WrappedDatabase {
       bytes += key.length + joined.at(-1)!.value.length;
     }
     super.read({ ...range, countMax: 0 }, (error) => done(error, joined, joined.length === stored.length));
+  }
+
+  private checkCounts(): void {
+    const rows = (prefix: Prefix): KeyValue[] =>
+      this.disk.pairsIn({ from: Buffer.of(prefix), until: Buffer.of(prefix + 1), isReverse: false });
+    const idIn = (key: Buffer): string => key.subarray(-16).toString('hex');
+    const counts = new Map<string, number>();
+    for (const { key, value } of [...rows(Prefix.records), ...rows(Prefix.parts)]) {
+      const id = readShare(key, value)?.id;
+      if (id !== undefined) counts.set(id, (counts.get(id) ?? 0) + 1);
+    }
+    const stored = rows(Prefix.pieceCounts).map(
+      ({ key, value }) => [idIn(key), value.readUIntBE(VALUE_HEADER_BYTES, 6)] as const,
+    );
+    assert.deepEqual(new Map(stored), counts, 'a count is the number of shares');
+    assert.deepEqual(
+      new Set(rows(Prefix.pieces).map(({ key }) => idIn(key))),
+      new Set(counts.keys()),
+      'each piece has a share',
+    );
   }
 
   private pieceOf(id: string): Buffer {
