@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { connect as connectTcp, type Socket } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
+import type { Channel } from 'amqplib';
 import { WebSocket } from 'ws';
 import {
   clientOf,
@@ -44,6 +45,20 @@ const ways = {
     return () => socket.terminate();
   },
 } satisfies Record<string, (node: LocalNode, queue: string) => Promise<() => void>>;
+
+/** An AMQP 0-9-1 client that takes nothing from its socket until `read`. */
+async function deafClientOf(t: TestContext, node: LocalNode) {
+  let read = (): void => {};
+  t.after(() => read()); // before the connection is closed
+  const { model, channel } = await clientOf(t, node);
+  const { stream } = model.connection as unknown as { stream: Socket };
+  const { mock } = t.mock.method(stream, 'read', () => null);
+  read = () => {
+    mock.restore();
+    stream.emit('readable');
+  };
+  return { channel, read, end: () => stream.destroy(new Error('the client has ended')) };
+}
 
 /** Lets two clients of `node` leave a message unread. Resolves when the leader says that a third message waits for them. */
 async function stall(t: TestContext, leader: LocalNode, node: LocalNode, way: keyof typeof ways, type = 'classic') {
@@ -98,6 +113,36 @@ test('the unread large messages of a vhost', async (t) => {
         assert.ok(await delivered);
       },
     );
+  }
+
+  for (const noAck of [false, true]) {
+    await t.test(`that basic.get (no-ack: ${noAck}) has fetched through another node stop further gets`, async (t) => {
+      const { channel } = await clientOf(t, leader);
+      const name = crypto.randomUUID();
+      await channel.assertQueue(name, { arguments: { 'x-queue-leader-locator': 'client-local' } });
+      const getters = [];
+      for (let i = 0; i < 10; i++) {
+        channel.sendToQueue(name, BODY);
+        await channel.waitForConfirms();
+        getters.push(await deafClientOf(t, other));
+      }
+      const get = (getter: { channel: Channel }) => getter.channel.get(name, { noAck }).catch(() => false as const);
+      const stuck = getters.splice(0, 2);
+      for (const getter of stuck) void get(getter);
+      await eventually(8, async () => (await channel.checkQueue(name)).messageCount);
+      const results = getters.map(get);
+      await eventually(true, async () => {
+        const text = await control(other, 'explain', 'queue', name).catch(String);
+        return text.includes('basic.get on another node has not read');
+      });
+      assert.equal((await channel.checkQueue(name)).messageCount, 8);
+      const unsent = await control(leader, 'list_connections', 'send_pend');
+      assert.equal(unsent.match(/\d{8}/g)?.length, 2);
+      await control(other, 'check_local_alarms');
+      for (const getter of stuck) getter.end();
+      for (const getter of getters) getter.read();
+      for (const got of await Promise.all(results)) assert.ok(got && got.content.equals(BODY));
+    });
   }
 
   await t.test('are neither lost nor damaged by a failover', async (t) => {

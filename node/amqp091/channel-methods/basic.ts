@@ -21,6 +21,7 @@ import {
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { pooledRandom } from '../../../proto/base/random/random-pool.ts';
 import { resourceText } from '../../../proto/base/text/resource-text.ts';
+import { LARGE_BYTES } from '../../broker/base/loans.ts';
 import { Refusal } from '../../broker/base/refusal.ts';
 import { REPLY_NAME } from '../../broker/front-end/reply-to.ts';
 import { type ConsumerArguments, readConsumerArguments } from '../../broker/queue/consumers/consumer-arguments.ts';
@@ -35,6 +36,7 @@ import { behaviourOf } from '../../broker/queue/settings/behaviour.ts';
 import type { StreamConsuming } from '../../broker/queue/stream-types.ts';
 import { streamConsumingOf } from '../../broker/stream/consuming.ts';
 import { isStream } from '../../broker/stream/stream.ts';
+import type { Outbox } from '../../network/output/outbox.ts';
 import type { Channel, ChannelQuestion } from '../channel/channel.ts';
 import { Consumer, ReplySubscription } from '../delivery/consumer.ts';
 import { writeCountedMessage, writeMessage } from '../delivery/content-writer.ts';
@@ -134,7 +136,14 @@ class GetQuestion implements ChannelQuestion {
     } else {
       writeMessage(outbox, channel.number, frameMax, content);
     }
+    if (message.bodyBytes > LARGE_BYTES) pauseUntilSent(queue, this.holder, outbox);
   }
+}
+
+/** A leader on another node keeps the loan of a large message while its holder is paused. */
+function pauseUntilSent(queue: Queue, holder: HolderId, outbox: Outbox): void {
+  queue.setFlow(holder, false);
+  outbox.whenSent(() => queue.setFlow(holder, true));
 }
 
 export function get(channel: Channel, method: BasicGet, bytes: Buffer, start: number, end: number): void {

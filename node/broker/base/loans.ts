@@ -14,6 +14,8 @@ import type { NodeShares, Share } from './shares.ts';
 
 /** A larger message needs a loan. Every socket may have this much output in any case. */
 export const LARGE_BYTES = 512 * 1024;
+/** Stands for the name of a connection, which the request of such a get does not contain. */
+export const REMOTE_GET = 'basic.get on another node';
 /** Each vhost may always have this many loans, so that neither one stuck client nor another vhost stops it. */
 const LOANS_MIN = 2;
 /** The time for which a borrower may keep a piece that others wait for, and the interval of that check. */

@@ -76,6 +76,7 @@ export function get(
   const request = queue.request((reply) => {
     queue.holders.onGetAnswer(holder, isAutoAck, reply);
     sink.onQueueReply(queue, token, reply);
+    if (reply.type !== 'moved') queue.holders.releaseIfDone(holder);
   });
   path.requests.onGet(request, queue.id, holder, isAutoAck);
 }

@@ -111,6 +111,13 @@ export class RemoteHolders {
     known.isFlowOpen = isOpen;
     this.sendFlow(holder, isOpen);
     if (known.checkpoint !== 0) this.onCheckpoint(holder, known.checkpoint);
+    this.releaseIfDone(holder);
+  }
+
+  /** A paused holder stays, because its release would end the loan of a message that its socket has not taken. */
+  releaseIfDone(id: HolderId): void {
+    const holder = this.byId.get(id);
+    if (holder?.isIdle === true && holder.isFlowOpen) this.release(id);
   }
 
   /** Returns a checkpoint to the leader, as soon as the consumer can take more. */
@@ -162,14 +169,10 @@ export class RemoteHolders {
   onGetAnswer(id: HolderId, isAutoAck: boolean, reply: QueueReply): void {
     const holder = this.byId.get(id);
     // If the answer was lost, `repeat` tells the leader that its message did not arrive.
-    if (holder === undefined || reply.type === 'moved') return;
-    if (reply.type === 'got') {
-      if (!isAutoAck) holder.hold(reply.epoch, reply.position, reply.deliveryCount);
-      else if (this.queue.path?.publishHere === undefined) {
-        this.send(id, reply.epoch, reply.position, SettleOutcome.accept);
-      }
-    }
-    if (holder.isIdle) this.release(id);
+    if (holder === undefined || reply.type !== 'got') return;
+    const { epoch, position } = reply;
+    if (!isAutoAck) holder.hold(epoch, position, reply.deliveryCount);
+    else if (this.queue.path?.publishHere === undefined) this.send(id, epoch, position, SettleOutcome.accept);
   }
 
   private send(id: HolderId, epoch: number, position: number, outcome: SettleOutcome): void {
@@ -282,6 +285,7 @@ export class RemoteHolders {
     this.accepted = this.settles.count === 0 ? null : this.settles.accepted();
     const requeuing = this.settles.forgetReturned((id, position) => this.byId.get(id)?.held.get(position));
     for (const [id, holder] of this.byId) {
+      holder.checkpoint = 0; // it belongs to a former link or leader
       holder.mayHaveRequeued ||= requeuing.has(id);
       holder.sink?.onResubscribing?.(id);
       if (holder.request !== null) this.sendSubscribe(id, holder, this.resubscriber(id, holder));

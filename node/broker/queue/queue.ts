@@ -432,6 +432,7 @@ export interface Queue {
    * @param limit the total number of deliveries that is allowed since `subscribe` or `onResubscribing`
    */
   setCredit(holder: HolderId, limit: number, question: CreditQuestion | null): void;
+  /** A sink that cannot pass on a large message at once pauses the holder inside the answer, until it has done so. */
   get(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): void;
 
   /**

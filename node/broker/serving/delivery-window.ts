@@ -5,6 +5,8 @@
  *   leader            deliveries, checkpoint(bytes so far, wrapping), deliveries, checkpoint ...
  *   consumer's node   returns the last checkpoint as soon as the consumer can take more
  *
+ * The large message of a basic.get is followed by a checkpoint too, which ends its loan.
+ *
  * Every consumer may have a small window. Beyond that, it may take as much of its node's limit as remains free, so a
  * fast consumer is not slowed by round trips, and stalled ones leave room for the others.
  *

@@ -6,7 +6,7 @@ import type { Message } from '../../../proto/entry/message.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { HeldMessage } from '../../../proto/peer/queue-frames.ts';
 import type { Claim } from '../base/claim.ts';
-import { LARGE_BYTES, type Loans } from '../base/loans.ts';
+import { LARGE_BYTES, type Loans, REMOTE_GET } from '../base/loans.ts';
 import type { Carrier, QueuePath } from '../calls/carrier.ts';
 import { LinkCarrier } from '../calls/link-carrier.ts';
 import { hasMovableWork } from '../calls/movable-work.ts';
@@ -111,6 +111,12 @@ export class LeaderSideHolder implements ConsumerSink, QueueReplySink {
     this.updateFlow();
   }
 
+  /** A consumer that was paused at its end never returns its checkpoints. */
+  private ended(): void {
+    this.isSubscribed = false;
+    this.window.release();
+  }
+
   /** Withdraws the credit of a repeated subscription. Deliveries may have been lost, so both nodes count from 0. */
   resetCredit(hasCredit: boolean): void {
     this.creditBase = this.deliveredCount;
@@ -159,10 +165,14 @@ export class LeaderSideHolder implements ConsumerSink, QueueReplySink {
   }
 
   /** The copy of a large message on another node counts here, because only its queue can wait for room. */
+  private isCopied(message: Message): boolean {
+    return message.bodyBytes > LARGE_BYTES && this.clients.carrier instanceof LinkCarrier;
+  }
+
   private sendCheckpoint(path: QueuePath, last: Message): void {
-    const isCopied = last.bodyBytes > LARGE_BYTES && this.clients.carrier instanceof LinkCarrier;
-    const client = { vhost: this.queue.definition.vhost, connectionName: this.description?.connectionName };
-    const giveBack = isCopied ? this.clients.context()?.output.keep(client, last, 'link') : undefined;
+    const connectionName = this.description?.connectionName ?? REMOTE_GET;
+    const client = { vhost: this.queue.definition.vhost, connectionName };
+    const giveBack = this.isCopied(last) ? this.clients.context()?.output.keep(client, last, 'link') : undefined;
     path.answers.onCheckpoint(this.remoteId, this.window.checkpoint(giveBack));
     this.updateFlow();
   }
@@ -173,7 +183,7 @@ export class LeaderSideHolder implements ConsumerSink, QueueReplySink {
   }
 
   onCancelled(_holder: HolderId, reason: CancelReason): void {
-    this.isSubscribed = false;
+    this.ended();
     this.clients.carrier?.pathOf(this.queue.id).answers.onCancelled(this.remoteId, reason);
   }
 
@@ -189,9 +199,12 @@ export class LeaderSideHolder implements ConsumerSink, QueueReplySink {
   /** Forwards a reply of the queue. The token is the number of the other node's request. */
   onQueueReply(_queue: Queue, request: number, reply: QueueReply): void {
     if (reply.type === 'subscribed') this.began();
-    if (reply.type === 'cancelled') this.isSubscribed = false;
+    if (reply.type === 'cancelled') this.ended();
     if (reply.type === 'got' && this.holdsDeliveries) this.held.set(reply.position, reply.epoch);
     this.clients.reply(this.queue.id, request, reply);
+    if (reply.type !== 'got' || !this.isCopied(reply.message) || !this.isAttached) return;
+    this.window.add(reply.message.memoryBytes);
+    this.sendCheckpoint(this.clients.carrier!.pathOf(this.queue.id), reply.message);
   }
 
   /** Settles `count` messages from `position` on. Returns false if it has skipped one that this holder does not have. */

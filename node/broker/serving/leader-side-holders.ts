@@ -107,6 +107,7 @@ export class LeaderSideHolders {
   }
 
   private remove(holder: LeaderSideHolder): void {
+    holder.isAttached = false; // a get that still waits must not take a loan
     holder.window.release();
     this.byRemoteId.delete(holder.remoteId);
     this.byLocalId.delete(holder.localId);

@@ -110,6 +110,7 @@ export class LeaderSidePeer implements QueueRequestHandler, ClientNode, HoldingN
     this.questions = new LinkQuestions(this);
     this.carrier = carrier;
     this.settles.onLinkEnd();
+    for (const { window } of this.holders.all()) window.release(); // checkpoints are lost with a link
   }
 
   unlinkedMsSince(sinceMs: number): number {
@@ -170,7 +171,7 @@ export class LeaderSidePeer implements QueueRequestHandler, ClientNode, HoldingN
     holder.isFlowOpen = fields.isFlowOpen;
     holder.isAutoAck = fields.isAutoAck;
     holder.isKept = fields.isKept === true;
-    holder.window.release(); // checkpoints may have been lost with a link
+    holder.window.release(); // the node has forgotten its checkpoint
     this.holders.compareHeld(holder, fields.held, fields.isComplete);
     if (holder.isSubscribed) {
       holder.resetCredit(fields.hasCredit);

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
 import { ChannelCounters, type ClientConnection } from '../../../node/broker/front-end/front-end.ts';
-import { SettleOutcome, type SubscribeRequest } from '../../../node/broker/queue/queue.ts';
+import type { QueueClient } from '../../../node/broker/proxy/queue-client.ts';
+import { type Queue, type QueueReply, SettleOutcome, type SubscribeRequest } from '../../../node/broker/queue/queue.ts';
 import { ledQueueOf } from '../../../node/broker/stored/internal-queues.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import type { Message } from '../../../proto/entry/message.ts';
@@ -63,6 +64,28 @@ class Worker extends Client {
   }
 }
 
+/** Gets one message on node B. Its socket is then full until `read`. */
+class Getter extends Client {
+  readonly holder = this.world.broker.nextHolderId();
+  readonly source: Queue;
+
+  constructor(scene: Scene, isAutoAck: boolean, name = 'q') {
+    super(scene.two.b);
+    this.source = this.queue(name);
+    this.source.get(this.holder, isAutoAck, this, 0);
+  }
+
+  override onQueueReply(queue: Queue, token: number, reply: QueueReply): void {
+    super.onQueueReply(queue, token, reply);
+    if (reply.type === 'got') queue.setFlow(this.holder, false);
+  }
+
+  read(): void {
+    this.source.setFlow(this.holder, true);
+  }
+}
+
+const answersOf = (getters: readonly Getter[]): string => getters.map(({ replies }) => replies.length).join('');
 const times = <T>(count: number, make: (i: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i));
 const countsOf = (workers: readonly Worker[]): string => workers.map(({ deliveries }) => deliveries.length).join('');
 
@@ -187,6 +210,75 @@ test('a get waits for room, and a purge ends the wait', async () => {
   workers[0]!.read();
   await scene.settle();
   assert.deepEqual(answers(), ['empty', 'got']);
+});
+
+const endings: Record<string, (scene: Scene, getters: readonly Getter[]) => unknown> = {
+  'their sockets have taken them': (_, getters) => getters.map((getter) => getter.read()),
+  'their channels end': (_, getters) => getters.map(({ source, holder }) => source.release(holder)),
+  'the link is lost': ({ two }) => two.cut(),
+  'their node restarts': ({ two }) => two.restartB(),
+  'their queue is deleted': (_, [first]) => first!.source.remove({ ifUnused: false, ifEmpty: false }, first!, 0),
+};
+
+for (const isAutoAck of [false, true]) {
+  test(`gets through another node wait for the unread ones, and small ones pass (no-ack: ${isAutoAck})`, async () => {
+    const scene = await sceneWith({ q: times(5, () => LARGE), small: ['x'] });
+    const getters = [...times(5, () => 'q'), 'small'].map((name) => new Getter(scene, isAutoAck, name));
+    await scene.pass(2);
+    assert.equal(answersOf(getters), '111001');
+    getters[1]!.read();
+    await scene.settle();
+    assert.equal(answersOf(getters), '111101');
+    for (const getter of getters) {
+      getter.read();
+      await scene.settle();
+    }
+    assert.deepEqual([answersOf(getters), scene.two.a.broker.lent.bytes], ['111111', 0]);
+    assert.equal((getters[0]!.source as QueueClient).holders.byId.size, isAutoAck ? 0 : 5);
+  });
+
+  for (const [ending, end] of Object.entries(endings)) {
+    test(`the loans of messages that were got through another node end when ${ending} (no-ack: ${isAutoAck})`, async () => {
+      const scene = await sceneWith({ q: [LARGE, LARGE] });
+      const getters = times(2, () => new Getter(scene, isAutoAck));
+      await scene.settle();
+      assert.equal(scene.two.a.broker.lent.bytes, 2 * LARGE.length);
+      end(scene, getters);
+      await scene.settle();
+      assert.equal(scene.two.a.broker.lent.bytes, 0);
+    });
+  }
+
+  test(`a get that never pauses, as on a node of the previous release, keeps no loan (no-ack: ${isAutoAck})`, async () => {
+    const scene = await sceneWith({ q: [LARGE] });
+    const client = new Client(scene.two.b);
+    client.queue().get(scene.two.b.broker.nextHolderId(), isAutoAck, client, 0);
+    await scene.settle();
+    assert.deepEqual([client.replies[0]?.type, scene.two.a.broker.lent.bytes], ['got', 0]);
+  });
+}
+
+test('a get through another node needs room also for a message that a local socket has', async () => {
+  const scene = await sceneWith({ q: [LARGE], other: times(2, () => LARGE) });
+  const [first] = ['q', 'other', 'other'].map((name) => new Worker(scene.two.a, name));
+  await scene.settle();
+  first!.settle(SettleOutcome.requeue);
+  const getter = new Getter(scene, false);
+  await scene.pass(2);
+  assert.equal(answersOf([getter]), '0');
+  first!.close();
+  await scene.settle();
+  assert.equal(answersOf([getter]), '1');
+});
+
+test('after a cancel through another node, no loan waits for the acknowledgement', async () => {
+  const scene = await sceneWith({ q: [LARGE] });
+  const worker = new Worker(scene.two.b);
+  await scene.settle();
+  assert.equal(scene.two.a.broker.lent.bytes, LARGE.length);
+  worker.queue().cancel(worker.holder, worker, 0);
+  await scene.settle();
+  assert.equal(scene.two.a.broker.lent.bytes, 0);
 });
 
 test('whatever the workers have done, each message is acknowledged once when they read again, and no loan remains', async () => {

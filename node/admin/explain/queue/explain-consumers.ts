@@ -4,6 +4,7 @@
 
 import { isSubscriptionQueue } from '../../../../cluster/metadata/subscription-queue.ts';
 import { count, duration, names } from '../../../base/words.ts';
+import { REMOTE_GET } from '../../../broker/base/loans.ts';
 import { deliverableOf, QUICK_MS, SLOW_MS, shortestStallMs } from '../../objects/queue-condition.ts';
 import { unaffectedConsumers } from '../../vhosts/work-warnings.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
@@ -109,8 +110,12 @@ function noConsumers(queue: QueueState): Finding | null {
 function slowReaders({ numbers }: QueueState): Finding | null {
   if (!numbers?.slowReaders?.length) return null;
   const text = 'The next message is large, and waits until other clients of this vhost have read their large messages.';
-  const evidence = numbers.slowReaders.slice(0, 5).map((name) => `connection ${name} has not read its message`);
-  const advice = `If they are not just busy, close them: warrenctl close_connection "${numbers.slowReaders[0]}" "does not read". That loses deliveries without acknowledgements.`;
+  const evidence = numbers.slowReaders
+    .slice(0, 5)
+    .map((name) => `${name === REMOTE_GET ? 'a' : 'connection'} ${name} has not read its message`);
+  const named = numbers.slowReaders.find((name) => name !== REMOTE_GET);
+  const search = named === undefined ? 'Find them with warrenctl list_connections name send_pend. ' : '';
+  const advice = `${search}If they are not just busy, close them: warrenctl close_connection "${named ?? 'NAME'}" "does not read". That loses deliveries without acknowledgements.`;
   return warning('large-unread', text, evidence, advice);
 }
 

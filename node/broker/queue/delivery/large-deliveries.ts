@@ -30,8 +30,9 @@ export class LargeDeliveries implements Borrower<never> {
     const { loans } = this;
     const { vhost } = this.queue.definition;
     const isAhead = consumer !== null && consumer.unsettledCount > 0;
-    // Another node gets a copy for each consumer.
-    if (item.message !== null && consumer?.sink.settlesOnArrival !== true && loans.isLent(item.message)) return true;
+    // Another node gets a copy for each consumer, and a get may come from there.
+    const isShared = consumer !== null && consumer.sink.settlesOnArrival !== true;
+    if (isShared && item.message !== null && loans.isLent(item.message)) return true;
     if ((this.state === 'lent' && !isAhead) || loans.hasRoom(vhost, isAhead ? item.bodyBytes : 0)) return true;
     this.next = item;
     if (this.state === 'none' && !isAhead) {
