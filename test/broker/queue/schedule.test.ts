@@ -10,6 +10,7 @@ import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
 import { WindowBudget } from '../../../node/broker/queue/pager/window-budget.ts';
 import { PublishOutcome, SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import type { FieldTable, FieldValue } from '../../../proto/amqp091/field-table.ts';
+import { Message } from '../../../proto/entry/message.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { type BenchOptions, bodyOf } from '../../support/queues/test-bench.ts';
 import type { MessageOptions } from '../support/messages.ts';
@@ -350,4 +351,15 @@ test('the priorities 254 and 255 keep their lane of level 20, so new messages do
   jobs.restart();
   jobs.send('high3', { priority: 255 });
   assert.equal(jobs.consume().got(), 'high1 high2 high3 low');
+});
+
+test('a fetched message does not keep the whole record in which it was read', () => {
+  const jobs = new Jobs({}, roomy(20_000)).plan('near', 1000).plan(many(200), HOUR_MS);
+  const own = mock.method(Message.prototype, 'own');
+  jobs.pass(900);
+  own.mock.restore();
+  assert.deepEqual(
+    own.mock.calls.map((call) => bodyOf(call.this as Message)),
+    ['near'],
+  );
 });

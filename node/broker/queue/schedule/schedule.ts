@@ -208,7 +208,8 @@ export class Schedule extends PositionList {
   }
 
   protected override mayStay(item: QueuedMessage): boolean {
-    return (this.onDisk.count === 0 || item.storeState === StoreState.none) && super.mayStay(item);
+    const isKept = this.onDisk.count === 0 || item.storeState === StoreState.none || this.expected.has(item.position);
+    return isKept && super.mayStay(item);
   }
 
   protected keepsObject(): boolean {
