@@ -18,7 +18,7 @@ import { ENTRY_BYTES } from '../../base/limits.ts';
 import type { QueueContext } from '../context.ts';
 import { PositionList } from '../lanes/position-list.ts';
 import { SCHEDULED_LANE } from '../lanes/ready-lanes.ts';
-import { type LaneReads, READ_BYTES_MAX, type Read } from '../pager/lane-reads.ts';
+import { type LaneReads, READ_BYTES_MAX, READ_COUNT_MAX, type Read } from '../pager/lane-reads.ts';
 import type { Pager } from '../pager/pager.ts';
 import type { QueueShare } from '../queue-share.ts';
 import { deliveryTimeOf } from './delivery-time.ts';
@@ -33,8 +33,6 @@ const NEAR_ROWS_MAX = 100_000;
 const INDEXED_MS = 10 * NEAR_MS;
 /** Maximum number of messages that leave each heap in one turn. */
 const MOVES_PER_TURN_MAX = 1024;
-/** Messages per read of a scan. More of them would survive collections, and make the heap grow. */
-const SCAN_COUNT_MAX = 256;
 /** The pause after which a due message is tried again. */
 const RETRY_MS = 50;
 /** The memory of an entry in a heap, and of a range of positions. */
@@ -288,7 +286,7 @@ export class Schedule extends PositionList {
       this.unreadFrom = Math.max(this.unreadFrom, next);
       this.scan(next, until);
     };
-    if (this.isScanning) this.reads.scan({ from, until, countMax: SCAN_COUNT_MAX, bytesMax: READ_BYTES_MAX, done });
+    if (this.isScanning) this.reads.scan({ from, until, countMax: READ_COUNT_MAX, bytesMax: READ_BYTES_MAX, done });
   }
 }
 
