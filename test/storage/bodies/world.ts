@@ -3,7 +3,7 @@
  * crash of the process. Power failures, full disks and the repair of replicas are in test/crash and test/clustered.
  */
 import assert from 'node:assert/strict';
-import { randomBytes } from 'node:crypto';
+import { hash, randomBytes } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
@@ -122,7 +122,11 @@ export class World {
 
   async assertValues(): Promise<void> {
     const pairs = await readAll(this.kv, MESSAGES.from, MESSAGES.until);
-    assert.deepEqual(new Map(pairs.map(({ key, value }) => [key.toString('hex'), value])), this.model);
+    // The report of a difference between the values themselves would take minutes.
+    assert.deepEqual(
+      new Map(pairs.map(({ key, value }) => [key.toString('hex'), hash('sha256', value)])),
+      new Map([...this.model].map(([key, value]) => [key, hash('sha256', value)])),
+    );
   }
 
   /** Compares all values with the model. Then it deletes them, which must leave no file. */
