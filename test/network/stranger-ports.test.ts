@@ -17,6 +17,8 @@ const skip = process.platform === 'linux' ? false : 'only Linux tells on which p
 /** All that may run for strangers outside `asNode`: methods that only read, and timers that serve one socket. */
 const FOR_STRANGERS = [
   /^(SharedClock\.\w+|LongSteps\.(nowMs|onBegin)|NotifiedView\.get)$/,
+  // The sums of the memory of all sockets. They call no other code, and a violated invariant ends the node for a stranger too.
+  /^(Claim\.add|Share\.(add|roomOf))$/,
   / of cluster\/transport\/peer\/(guarded-listener|stream)\.ts$/,
   / of node\/(http|plugins\/http-publish)\/connection\.ts$/,
   / of node\/.*\/(websocket-client|smtp-service)\.ts$/,
