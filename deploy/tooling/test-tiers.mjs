@@ -210,6 +210,7 @@ export const longTests = [
   'deploy/entry-point',
   'fuzz/parsers',
   'fuzz/sessions',
+  'sim/fanouts',
   'sim/jobs',
   'sim/lone-leaders',
   'storage/database/damage',
