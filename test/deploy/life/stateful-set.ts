@@ -113,12 +113,12 @@ export class StatefulSetLife implements Deployment {
     await this.ready();
   }
 
-  /** Destroys a machine with its volume. The pod starts on another machine with an empty volume. */
+  /** Destroys a machine with its volume. As in the runbook, the node is removed before its pod starts with an empty volume. */
   async loseVolume(ordinal: number): Promise<void> {
     await this.pods.get(ordinal)!.kill();
     this.worker.destroyVolume(claimOf(ordinal));
-    this.start(ordinal);
     await patiently(STATUS_MS, () => this.control('forget_cluster_node', this.nodeNameOf(ordinal)));
+    this.start(ordinal);
     await this.ready();
   }
 
