@@ -19,6 +19,7 @@ const scenarios = { share, search, schedule, unscheduled };
 const options = option.read('node bench/job-platform.mjs [options]', {
   only: option.someOf(Object.keys(scenarios)),
   seconds: option.seconds(8),
+  rest: option.whole(60, 'seconds in which the nodes can return the garbage of a failover'),
   backlog: option.whole(1_000_000, 'waiting or scheduled jobs'),
   due: option.whole(200, 'jobs that become due per second'),
   timeout: option.whole(1500, 'milliseconds after which a node counts as dead; raise it on a busy machine'),
@@ -101,7 +102,7 @@ async function share(cluster) {
   ];
 }
 
-/** The first 1,000 jobs run. A node that does not lead the queue is asked for five of them. */
+/** The first 1,000 jobs run. A node that does not lead the queue is asked for ten of them, right after the backlog has arrived. */
 async function search(cluster) {
   await cluster.setPolicy('jobs', '^jobs0$', FAIR);
   await publish(await channelOf(cluster, 0), 1000, 'first', (i) => ({ messageId: `job${i}` }));
@@ -111,17 +112,17 @@ async function search(cluster) {
   await worker.prefetch(1000);
   await worker.consume('jobs0', () => runningCount++);
   await until(() => runningCount === 1000);
+  const api = `http://127.0.0.1:${cluster.nodes[2].ports.management}/api`;
+  const get = async (path) =>
+    (await fetch(api + path, { headers: { authorization: `Basic ${btoa('guest:guest')}` } })).json();
+  await get('/overview'); // the first request loads the code of the API, and that of fetch
   const backlog = ['--size', 100, '--confirm', 5000, '--preload', options.backlog, '--no-drain'];
   await generator.run({ port: cluster.ports[0], pid: cluster.pids[0] }, [...queue, ...backlog], { withinMs: 600_000 });
   const times = [];
-  for (const id of [0, 250, 500, 750, 999]) {
+  for (let id = 999; id >= 0; id -= 111) {
     const startMs = performance.now();
-    const url = `http://127.0.0.1:${cluster.nodes[2].ports.management}/api/queues/%2F/jobs0/messages`;
-    const response = await fetch(`${url}?count=1&message_id=job${id}`, {
-      headers: { authorization: `Basic ${btoa('guest:guest')}` },
-    });
-    if ((await response.json()).items?.[0]?.unacknowledged === undefined)
-      throw new Error(`job${id} was not found as running`);
+    const { items } = await get(`/queues/%2F/jobs0/messages?count=1&message_id=job${id}`);
+    if (items?.[0]?.unacknowledged === undefined) throw new Error(`job${id} was not found as running`);
     times.push(performance.now() - startMs);
   }
   const result = `${number(median(times))} ms, ${number(Math.max(...times))} ms`;
@@ -135,8 +136,8 @@ function at(timeMs) {
 /** Publishes the backlog, and returns a function for the memory that each node has gained since before it. */
 async function addBacklog(cluster, timeOf) {
   const importer = await channelOf(cluster, 0);
-  const restingMb = async () => {
-    await sleep(1000 * options.seconds);
+  const restingMb = async (seconds = options.seconds) => {
+    await sleep(1000 * seconds);
     return cluster.pids.map((pid) => readMemory(pid).anonKib / 1024);
   };
   // Ordinary jobs first grow the heaps and the caches that any load needs.
@@ -144,7 +145,7 @@ async function addBacklog(cluster, timeOf) {
   await importer.purgeQueue('jobs0');
   const before = await restingMb();
   await publish(importer, options.backlog, '', () => at(timeOf()));
-  return async () => (await restingMb()).map((mb, i) => `${number(mb - before[i])} MB`);
+  return async (seconds) => (await restingMb(seconds)).map((mb, i) => `${number(mb - before[i])} MB`);
 }
 
 /** For comparison with `schedule`: the same jobs, with a time that has passed. */
@@ -201,6 +202,7 @@ async function schedule(cluster) {
     ['lateness of due jobs: median, p99, longest; the same for ordinary jobs', calm],
     ['the same from the first answer of a new leader', killed],
     ['added RssAnon of the two other nodes after that', (await added()).slice(1).join(', ')],
+    [`the same ${options.rest} s later`, (await added(options.rest)).slice(1).join(', ')],
   ];
 }
 

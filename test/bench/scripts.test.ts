@@ -22,7 +22,7 @@ const runs: Readonly<Record<string, readonly [words: string, result: RegExp]>> =
   'failover.mjs': ['--only killed --rounds 1 --brokers warren', /another node \| [1-9]/],
   'fair-queues.mjs': ['--only wait --import 100 --seconds 1', /is killed \| [\d.,]+ ms/],
   'features.mjs': ['--brokers warren --scale 0.01 --warmup 0 --seconds 0.4', /queues: export \| [\d.]*[1-9]/],
-  'job-platform.mjs': ['--only schedule --backlog 1000 --seconds 0.2', /ordinary jobs \| \d+ ms/],
+  'job-platform.mjs': ['--only schedule --backlog 1000 --seconds 0.2 --rest 1', /ordinary jobs \| \d+ ms/],
   'light.mjs': [`--only quiet --rest 1 --brokers warren ${once}`, /RSS of the nodes at its end \| [1-9]/],
   'links.mjs': ['--rtt 2 --megabytes 1', /dialer to listener, MB\/s \| [\d.]*[1-9]/],
   'micro/amqp10-messages.ts': ['0.01', /read with changing heads +[1-9]\d* ns/],
