@@ -118,9 +118,10 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
     if (what !== null && !isReached && !isDone()) assert.fail(`${what}: not within ${withinMs} ms. ${this.describe()}`);
   }
 
-  /** Whether promise callbacks may be pending. The database format, streams and front-ends use promises. */
+  /** Whether promise callbacks may be pending. The database format, streams, front-ends and loans use promises. */
   protected get isPromising(): boolean {
-    return this.options.isLevel || this.streams.length > 0 || this.hasFrontEnds || this.promises.size > 0;
+    if (this.options.isLevel || this.streams.length > 0 || this.hasFrontEnds || this.promises.size > 0) return true;
+    return this.brokers.values().some((part) => part.hasLoans);
   }
 
   onPromise(part: BrokerPart, promise: Promise<unknown>): void {
