@@ -155,6 +155,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   /** The account of all loans. */
   readonly lent: NodeShares;
   readonly output: Loans;
+  readonly largeReads: Loans;
   /** The budget of the buffers between logs and sockets. Each kind is a holder, and only gets slower without room. */
   readonly transit: Share;
   readonly caches: CacheBudget;
@@ -206,6 +207,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     this.lent = new NodeShares(limits.sharedBytesMax);
     const lender = { clock, deadlines, shares: this.lent, connections: this.connections };
     this.output = new Loans(lender);
+    this.largeReads = new Loans(lender);
     this.transit = new Share(null, 0.75 * limits.sharedBytesMax);
     this.gates = { clock, turn, deadlines, memory: this.waitingMemory };
     const wideFanout = new WideFanout(this.gates);
@@ -260,7 +262,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       hashSeed,
       streamReads: new ReadBudget(lender, this.transit, turn),
       output: this.output,
-      largeReads: new Loans(lender),
+      largeReads: this.largeReads,
       shares: this.shares,
       largeQueues: new Set(),
       windows: new WindowBudget(limits.windowBytesMax, limits.windowsBytesMax, parts.store),

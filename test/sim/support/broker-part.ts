@@ -10,7 +10,6 @@ import type { LeadershipListener } from '../../../cluster/replicas/copies/leader
 import { QueuePlacement } from '../../../cluster/replicas/placement/queue-placement.ts';
 import { REPLICATION_TICK_MS, ReplicationDriver } from '../../../cluster/replicas/replication-driver.ts';
 import type { Limits } from '../../../node/broker/base/limits.ts';
-import type { Loans } from '../../../node/broker/base/loans.ts';
 import { Broker } from '../../../node/broker/broker.ts';
 import { ExchangeTypes } from '../../../node/broker/exchange/registry.ts';
 import { RemotePeers } from '../../../node/broker/peers/remote-peers.ts';
@@ -74,7 +73,6 @@ export class BrokerPart implements NodePart {
   private readonly events: BrokerPartEvents;
   private isEnded = false;
   private alarms = 0;
-  private largeReads: Loans | null = null;
 
   constructor(metadata: MetadataPart, options: BrokerPartOptions, events: BrokerPartEvents) {
     const { process, member } = metadata;
@@ -118,11 +116,6 @@ export class BrokerPart implements NodePart {
       events: { info: onText, warn: onText },
     });
     this.remote = new RemotePeers(network, turn);
-  }
-
-  /** True while a large read has a loan or waits for one, and for up to a second after that. */
-  get hasLoans(): boolean {
-    return !this.isEnded && this.largeReads !== null && this.largeReads.deadlineIndex !== -1;
   }
 
   begin(): void {
@@ -171,10 +164,7 @@ export class BrokerPart implements NodePart {
       metadata: this.seenMetadata(metadata.member.metadata),
       policies: this.policies,
       placement: this.placement,
-      createQueue: (definition, policy, context) => {
-        this.largeReads = context.largeReads;
-        return createQueue(definition, policy, context);
-      },
+      createQueue,
       nodeId,
       nodeName: machine.name,
       incarnation,
