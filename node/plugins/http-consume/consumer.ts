@@ -137,7 +137,18 @@ export class HttpConsumer extends QueueSubscription {
     delivery.lease.isSent = true;
     this.unsentBytes -= delivery.message.memoryBytes;
     this.connectionCounters.sentFrames++;
-    this.updateFlow();
+    if (this.terms.kind === 'stream') this.updateFlow();
+  }
+
+  /** Cancels the subscription of a poll. Deliveries can arrive until this resolves. */
+  async endDeliveries(): Promise<void> {
+    if (this.isEnded) return;
+    let isCancelled = false;
+    this.cancel(() => {
+      isCancelled = true;
+      this.wake();
+    });
+    while (!isCancelled && this.state !== 'released') await this.changed();
   }
 
   /** @param isComplete false if the client cannot have received the whole response */

@@ -49,7 +49,7 @@ export async function* refusedStream(refusal: Refusal): AsyncGenerator<Buffer> {
   yield Buffer.from(`retry: ${RETRY_MS}\n${endEvent(refusal)}`);
 }
 
-/** Yields the JSON list of a poll. The consumer must have cancelled its subscription. */
+/** Yields the JSON list of a poll. A consumer that has not cancelled its subscription must have a message. */
 export async function* messageList(
   consumer: HttpConsumer,
   encoding: PayloadEncoding,
@@ -57,6 +57,8 @@ export async function* messageList(
 ): AsyncGenerator<Buffer> {
   yield counted(consumer, '[');
   yield* unsentMessages(consumer, LIST, encoding, turn);
+  await consumer.endDeliveries();
+  if (consumer.next !== null) yield* unsentMessages(consumer, { ...LIST, first: LIST.before }, encoding, turn);
   yield counted(consumer, ']');
 }
 

@@ -10,7 +10,7 @@ import type { Identity } from '../../broker/front-end/session.ts';
 import type { Queue } from '../../broker/queue/queue.ts';
 import { connectionName } from '../../network/client-socket.ts';
 import { ConsumerConnection } from './connection.ts';
-import { type ConsumerTerms, HttpConsumer } from './consumer.ts';
+import { type ConsumerTerms, HttpConsumer, UNSENT_BYTES_MAX } from './consumer.ts';
 import type { ConsumeContext } from './context.ts';
 import type { ConsumeRequest, Outcome, QueueAccess, Settlement } from './operations.ts';
 import { eventStream, messageList, refusedStream } from './responses.ts';
@@ -74,15 +74,8 @@ export class HttpConsumers {
   async poll(request: ConsumeRequest, waitMs: number): Promise<AsyncIterable<Buffer>> {
     const consumer = await this.subscribe(request, 'poll');
     if (consumer.next === null && !consumer.isEnded) await within(waitMs, consumer.changed());
-    // Deliveries can arrive until the queue has answered.
-    let isCancelled = consumer.isEnded;
-    if (!isCancelled) {
-      consumer.cancel(() => {
-        isCancelled = true;
-        consumer.wake();
-      });
-    }
-    while (!isCancelled && consumer.state !== 'released') await consumer.changed();
+    // A cancel would end the loans of large messages, so a paused poll sends these first.
+    if (consumer.unsentBytes < UNSENT_BYTES_MAX) await consumer.endDeliveries();
     if (consumer.refusal !== null) throw consumer.refusal;
     return messageList(consumer, request.encoding, this.slices);
   }

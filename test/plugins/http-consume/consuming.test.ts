@@ -2,12 +2,16 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { connect } from 'node:net';
+import { json } from 'node:stream/consumers';
 import { after, test } from 'node:test';
+import type { Operable } from '../../../node/wiring/node-options.ts';
 import { eventually, soonerThan } from '../../support/wait-for.ts';
-import { bodyOf, type ConsumeClient, EventStream, seen } from './support/client.ts';
+import { bodyOf, type ConsumeClient, EventStream, type HttpMessage, seen } from './support/client.ts';
 import { startConsumeNode } from './support/node.ts';
 
-const { api, channel, queueWith, httpConnections } = await startConsumeNode({ after });
+let parts: Operable['parts'];
+const testing = { onOperable: (found: Operable) => void (parts = found.parts) };
+const { api, channel, queueWith, httpConnections } = await startConsumeNode({ after }, { testing });
 const MEGABYTE = 'm'.repeat(1024 * 1024);
 
 /** Sends requests without waiting for their responses, and reads nothing. */
@@ -156,6 +160,17 @@ test('a client that does not read pauses its queue, and gets the rest when it re
   const stream = new EventStream(response);
   assert.equal((await stream.take(40)).length, 40);
   stream.close();
+});
+
+test('a large message counts for its vhost until the response of a poll has taken it', async () => {
+  const large = MEGABYTE.repeat(20);
+  const queue = await queueWith([large, 'a']);
+  const response = await queue.client.open({ count: 2, ack_timeout: 600 }, { accept: 'application/json' });
+  assert.equal(parts.broker.lent.bytes, large.length);
+  const messages = (await json(response)) as HttpMessage[];
+  assert.deepEqual([messages.length, messages[0]!.payload.length, parts.broker.lent.bytes], [1, large.length, 0]);
+  await queue.has(1, 1, 0);
+  assert.equal((await queue.client.ack(...messages)).status, 204);
 });
 
 test('a stream ends if its client does not read a message within the time-out', async () => {
