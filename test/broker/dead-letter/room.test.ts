@@ -8,6 +8,7 @@ import { QueueWriter } from '../../../node/broker/publishing/queue-writer.ts';
 import { LAPSE_MS } from '../../../node/broker/queue/contents/reservations.ts';
 import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
 import { FakeConsumer, SUBSCRIBE_DEFAULTS, tableOf } from '../../support/queues/test-bench.ts';
+import type { MessageOptions } from '../support/messages.ts';
 import { exchangeRequest, type WorldOptions } from '../support/world.ts';
 import { KEPT, numbers, Shop } from './shop.ts';
 
@@ -239,3 +240,28 @@ test('8,000 letters for 150 full targets cost few reads, whether these stay full
   assertCost('together', [3 * 4000, 20 * 4000], [''], () => names.map((name) => setLimit(name, 100)));
   assert.equal(source.unsettledCount, 0);
 });
+
+for (const [what, optionsOf] of [
+  ['six priorities', (i) => ({ body: `${i}`.padEnd(1000), priority: i % 6 })],
+  ['a few large ones at their head', (i) => ({ body: `${i}`.padEnd(i < 40 ? 100_000 : 10) })],
+] as const satisfies readonly (readonly [string, (i: number) => MessageOptions])[]) {
+  test(`waiting letters with ${what} leave the disk in order, with few reads`, async () => {
+    const shop = new Shop({ windowBytesMax: 400_000 });
+    shop.world.policies.byName.set('source', { ...KEPT, ...TO_TARGET });
+    await shop.declare('source', tableOf({ 'x-max-priority': 5 }));
+    await shop.declare('target');
+    shop.setPolicy({ overflow: 'reject-publish', 'max-length': 0 }, 'target');
+    for (let i = 0; i < 5000; i++) {
+      shop.publish('', 'source', { ...optionsOf(i), expiration: '0', deliveryMode: 2 });
+      shop.world.endTurns();
+    }
+    shop.retry();
+    const { counters } = shop.live('source');
+    const { diskReads } = counters;
+    shop.setPolicy({}, 'target');
+    shop.retry();
+    assert.equal(shop.live('target').readyCount, 5000);
+    assert.ok(counters.diskReads - diskReads <= 3 * 5000, `${counters.diskReads - diskReads} reads`);
+    assert.deepEqual(shop.takeBodies(shop.live('target')).map(Number), numbers(5000).map(Number));
+  });
+}

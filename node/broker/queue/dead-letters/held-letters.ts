@@ -40,7 +40,9 @@ export class HeldLetters {
   private readonly holds = new Map<Hold, Map<number, List>>();
   /** The holds that may have room. Only they cause work in a turn. The one that was served last is at the end. */
   private readonly awake = new Set<Hold>();
-  /** The last letter that `readAhead` has asked for. */
+  /** The entry of the first letter that `readAhead` has asked for, the number of letters, and the last one. */
+  private firstWanted = -1;
+  private readCount = READ_COUNT_MAX;
   private lastWanted = { lane: 0, position: -1 };
 
   constructor(owner: HeldLettersOwner) {
@@ -102,18 +104,27 @@ export class HeldLetters {
   /** Asks for as many of the next letters as the pager will keep. Those that cannot leave yet share that with all holds. */
   private readAhead(holds: readonly Hold[]): void {
     const { inTransit, pager } = this.owner;
-    const letterBytes = MESSAGE_OVERHEAD_BYTES + inTransit.bytes / inTransit.count;
-    const count = Math.min(Math.ceil(pager.listBytesMax / letterBytes) || 1, READ_COUNT_MAX);
-    this.lastWanted = { lane: 0, position: -1 };
-    for (const hold of holds.slice(0, count)) {
+    const unasked = holds.filter((hold) => {
       const [lane, list] = firstList(this.holds.get(hold)!);
-      const reads = pager.readsOf(lane);
-      if (reads.isWanted(positionOf(list.peek()!))) continue;
-      const countMax = Math.min(list.length, count / holds.length, Math.max(hold.room, count / this.holds.size));
-      for (let i = 0; i < countMax; i++) {
-        const position = positionOf(list.at(i));
+      return !pager.readsOf(lane).isWanted(positionOf(list.peek()!));
+    });
+    if (unasked.length === 0) return;
+    // If the next letters are larger than the average, the later ones push the first one out of memory before it can leave.
+    const first = firstList(this.holds.get(unasked[0]!)!)[1].peek()!;
+    const letterBytes = MESSAGE_OVERHEAD_BYTES + inTransit.bytes / inTransit.count;
+    const fitting = Math.min(
+      pager.listBytesMax / letterBytes,
+      this.readCount * (first === this.firstWanted ? 1 / 2 : 2),
+    );
+    const count = Math.min(Math.ceil(fitting) || 1, READ_COUNT_MAX);
+    this.readCount = count;
+    this.firstWanted = first;
+    this.lastWanted = { lane: 0, position: -1 };
+    for (const hold of unasked.slice(0, count)) {
+      const countMax = Math.min(count / holds.length, Math.max(hold.room, count / this.holds.size));
+      for (const [lane, position] of inOrder(this.holds.get(hold)!).take(Math.ceil(countMax))) {
         if (!inTransit.lacks(position)) continue;
-        reads.want(position);
+        pager.readsOf(lane).want(position);
         if (position > this.lastWanted.position) this.lastWanted = { lane, position };
       }
     }
@@ -127,6 +138,16 @@ function newList(): List {
 /** Returns the list with the lowest position, and its lane. */
 function firstList(lists: Map<number, List>): [number, List] {
   return lists.entries().reduce((a, b) => (a[1].peek()! < b[1].peek()! ? a : b));
+}
+
+/** Yields the lane and the position of each letter, in the order in which they leave. */
+function* inOrder(lists: Map<number, List>): Generator<[number, number]> {
+  const cursors = [...lists].map(([lane, list]) => ({ lane, list, index: 0 }));
+  while (cursors.length > 0) {
+    const next = cursors.reduce((a, b) => (a.list.at(a.index) < b.list.at(b.index) ? a : b));
+    yield [next.lane, positionOf(next.list.at(next.index))];
+    if (++next.index === next.list.length) cursors.splice(cursors.indexOf(next), 1);
+  }
 }
 
 function positionOf(entry: number): number {
