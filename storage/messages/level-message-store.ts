@@ -8,6 +8,7 @@
 import { invariant } from '../../proto/base/invariant.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../proto/base/time/turn-queue.ts';
 import { AddressCache } from '../../proto/entry/address-cache.ts';
+import { PART_LANE } from '../../proto/entry/part-entry.ts';
 import { isSealed, VALUE_HEADER_BYTES, VALUE_VERSION } from '../database/checksum.ts';
 import { type DamagePolicy, reportDamage } from '../database/damage.ts';
 import { type CommitSource, Database, type DatabaseOptions, type SpaceWatch } from '../database/database.ts';
@@ -37,6 +38,8 @@ import { readSequences, type StoredSequences } from './stored-sequences.ts';
 import { Sweeper, type SweepTask } from './sweeper.ts';
 import { findUnknownQueues, gapsBetween } from './unknown-queues.ts';
 
+type LaneSize = LiveSums & { readonly lane: number };
+
 /** Offset of the lane in keys of persistent messages. */
 const LANE_AT = 7;
 const INFO_KEY = Buffer.from([Prefix.info, 1]);
@@ -63,7 +66,7 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
   private readonly handedOut: HandedOut;
   private readonly logs = new Map<number, LevelQueueLog>();
   /** The chains of the queues whose log is that of a replica. */
-  private readonly replicas = new Map<number, readonly LiveSums[]>();
+  private readonly replicas = new Map<number, readonly LaneSize[]>();
   /** By queue id: the number of removed logs whose keys still exist, and the new logs that wait for their deletion. */
   private readonly leaving = new Map<number, { count: number; readonly waiting: CommitSource[] }>();
   private steps: Step[] = [];
@@ -227,7 +230,7 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
   }
 
   /** Registers that the queue's log is opened as a replica. The caller has taken over its state from `stateOf`. */
-  openReplica(queueId: number, chains: readonly LiveSums[]): void {
+  openReplica(queueId: number, chains: readonly LaneSize[]): void {
     invariant(!this.logs.has(queueId) && !this.replicas.has(queueId), 'a queue has one log');
     this.states.delete(queueId);
     this.handedOut.delete(queueId);
@@ -237,7 +240,8 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
 
   bytesOf(queueId: number): number {
     const log = this.logs.get(queueId);
-    const chains = log?.chains ?? this.replicas.get(queueId) ?? [];
+    // The size of a message includes its parts.
+    const chains = log?.chains ?? this.replicas.get(queueId)?.filter(({ lane }) => lane !== PART_LANE) ?? [];
     return chains.reduce((sum, chain) => sum + liveBytesOf(chain), log?.appendBytes ?? 0);
   }
 

@@ -231,3 +231,11 @@ test('with carried messages, the lanes are known only after the survey', async (
     [true, [0, 0, 2, 2], [1, 1]],
   );
 });
+
+test('the size of a replica counts a body in parts once', async () => {
+  const large = queued(4, { isPersistent: false, body: Buffer.alloc(1_000_000) });
+  const disk = await LevelReplicaDisk.adopted(
+    (_log, _listener, replicas) => new Promise<void>((done) => replicas.carry(QUEUE, [large], done)),
+  );
+  assert.equal(Math.round(disk.store.bytesOf(QUEUE) / 100_000), 10);
+});
