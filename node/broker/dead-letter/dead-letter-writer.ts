@@ -207,8 +207,10 @@ export class DeadLetterWriter implements DeadLetterFlow, LetterSink, DeadlineIte
     const { dead, isKept, sent, left, wasRefused, isLost } = this.underWay.get(token)!;
     this.underWay.delete(token);
     if (isLost) this.owner.onLost();
-    if (this.full.size > 0)
+    if (this.full.size > 0) {
+      for (const target of sent.values()) this.full.get(target)?.onTaken(dead.message.bodyBytes);
       for (const target of [...sent.values(), ...left]) if (this.full.has(target)) this.review(target);
+    }
     if (left.length === 0) dead.sink?.onDeadLettered(dead.token);
     else if (dead.sink!.isWaitingFor(dead.token)) {
       const isPartial = sent.size > 0 || (dead.hold instanceof TargetHold && dead.hold.isPartial);

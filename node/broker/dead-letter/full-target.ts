@@ -17,7 +17,10 @@ export class FullTarget implements QueueReplySink {
   /** True if the next letter would not even fit into the empty queue. */
   isTooSmall = false;
   private roomMax = Number.POSITIVE_INFINITY;
+  /** The size for which room is asked: that of the refused letter, and then of the largest one that was taken last. */
   private bodyBytes: number;
+  /** The largest letter that was taken since the last request or refusal. */
+  private takenBytes: number | null = null;
   private lastToken = 0;
   private readonly onInvited: () => void;
 
@@ -36,6 +39,8 @@ export class FullTarget implements QueueReplySink {
   ask(queue: Queue | null, request: Pick<RoomRequest, 'sourceId' | 'count' | 'excess'>): void {
     this.state = 'asked';
     this.room = 0;
+    this.bodyBytes = this.takenBytes ?? this.bodyBytes;
+    this.takenBytes = null;
     if (queue === null) this.invite(request.count);
     else reserveIn(queue, { topic: 'room', ...request, bodyBytes: this.bodyBytes }, this, ++this.lastToken);
   }
@@ -54,12 +59,17 @@ export class FullTarget implements QueueReplySink {
     this.onInvited();
   }
 
+  onTaken(bodyBytes: number): void {
+    this.takenBytes = Math.max(this.takenBytes ?? 0, bodyBytes);
+  }
+
   onRefused(bodyBytes: number): void {
     if (this.state !== 'invited') return;
     this.room = 0;
     // A larger letter needs more room. Otherwise, the cause is no length limit, and asking again at once would not help.
-    this.state = bodyBytes > this.bodyBytes ? 'due' : 'resting';
+    this.state = Math.max(this.takenBytes ?? 0, bodyBytes) > this.bodyBytes ? 'due' : 'resting';
     if (this.state === 'resting') this.roomMax = 1;
     this.bodyBytes = bodyBytes;
+    this.takenBytes = null;
   }
 }

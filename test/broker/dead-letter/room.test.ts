@@ -6,8 +6,15 @@ import { RETRY_MS } from '../../../node/broker/dead-letter/dead-letter-writer.ts
 import { PublishResult } from '../../../node/broker/front-end/session.ts';
 import { QueueWriter } from '../../../node/broker/publishing/queue-writer.ts';
 import { LAPSE_MS } from '../../../node/broker/queue/contents/reservations.ts';
+import type { LocalQueue } from '../../../node/broker/queue/local-queue.ts';
 import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
-import { FakeConsumer, SUBSCRIBE_DEFAULTS, tableOf } from '../../support/queues/test-bench.ts';
+import {
+  FakeConsumer,
+  FakePublisher,
+  messageOf,
+  SUBSCRIBE_DEFAULTS,
+  tableOf,
+} from '../../support/queues/test-bench.ts';
 import type { MessageOptions } from '../support/messages.ts';
 import { exchangeRequest, type WorldOptions } from '../support/world.ts';
 import { KEPT, numbers, Shop } from './shop.ts';
@@ -60,6 +67,27 @@ test('sources take turns, and small letters do not starve a large one', async ()
   shop.publish('', 'large', { body: 'twelve bytes', expiration: '0', deliveryMode: 2 });
   shop.pass(2);
   assert.deepEqual(race(shop, 7), ['client', 'client', '0', 'twelve bytes', '1', '2', '3']);
+});
+
+test('after a large letter, the small ones fill their target, and leave the rest to clients', async () => {
+  const shop = await withFullTarget({ 'x-max-length-bytes': 1000 });
+  shop.publish('', 'target', { body: 'client'.padEnd(988) });
+  shop.expire(1, 2, 'source', 900);
+  shop.expire(50, 2, 'source', 10);
+  for (let i = 0; i < 3; i++) shop.take(shop.live('target'));
+  assert.equal(shop.take(shop.live('target'))?.bodyBytes, 900);
+  assert.deepEqual([shop.live('target').readyCount, isTaken(shop)], [50, true]);
+});
+
+test('small letters that are on their way do not overtake a large one that is refused', async () => {
+  const target = (await withFullTarget({ 'x-max-length-bytes': 1000 })).live('target') as LocalQueue;
+  target.reserve({ topic: 'room', sourceId: 99, count: 3, bodyBytes: 10, excess: 0 }, UNHEARD, 1);
+  target.flush();
+  for (const bytes of [10, 995, 10]) {
+    const letter = Object.assign(messageOf(''.padEnd(bytes)), { sourceId: 99 });
+    target.publish(letter, new FakePublisher(), 1);
+  }
+  assert.equal(target.readyCount, 2 + 1);
 });
 
 test('a letter that can never fit reserves nothing, and follows when the limit is raised', async () => {

@@ -17,8 +17,9 @@ import type { LengthLimits } from './length-limits.ts';
 /** A reservation lapses after one or two of these intervals. */
 export const LAPSE_MS = 1500;
 
-interface Reservation extends Pick<RoomRequest, 'bodyBytes'> {
+interface Reservation {
   count: number;
+  bodyBytes: number;
   excess: number;
   /** The letters that the source was told to send, and that have not arrived. */
   invited: number;
@@ -77,7 +78,10 @@ export class Reservations implements DeadlineItem {
     if (reservation === undefined || reservation.invited === 0) return false;
     const { limits, usedCount, usedBytes } = this.fill;
     if (limits.isOver(usedCount + 1, usedBytes + bodyBytes) && this.roomInCircle(reservation, 0) < 1) {
-      reservation.invited = 0; // a smaller letter must not overtake this one
+      // A smaller letter must not overtake this one, with or without an invitation.
+      this.bytes += reservation.count * (bodyBytes - reservation.bodyBytes);
+      reservation.bodyBytes = bodyBytes;
+      reservation.invited = 0;
       return false;
     }
     reservation.invited--;
