@@ -53,10 +53,13 @@ function served(world: WaitWorld, name: string, policy = {}, vhost = '/'): JobQu
   return queue;
 }
 
-/** Plans customers that get one job an hour. Some come before the last fault, and new ones after it. */
+/**
+ * Plans customers that get one job an hour. Some come before the last fault, and new ones after it. Up to 15 have a second
+ * job. More waiting groups could fill the smallest share, and later jobs then wait for them (limits.md).
+ */
 function hourlyCustomers(world: WaitWorld, count: number): JobQueue {
   const queue = served(world, 'hourly', HOURLY);
-  new Producer(world, queue, { ...MANY, count: 2 * count, keyOf: (index) => `old ${index % count}` });
+  new Producer(world, queue, { ...MANY, count: count + Math.min(count, 15), keyOf: (index) => `old ${index % count}` });
   new Producer(world, queue, NEW_KEYS);
   return queue;
 }
