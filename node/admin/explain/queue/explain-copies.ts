@@ -19,8 +19,9 @@ export function tooFewCopies(queue: Queue, { rows }: Pick<QueueReplicas, 'rows'>
   const filling = rows.filter((row) => row.isRunning && !row.isInSync).map(({ nodeName }) => nodeName);
   const lack = filling.length === 0 ? 'running' : 'complete';
   const mayBePair = queue.type === 'classic' && rows.length === 2 && down.length === 1;
+  const catchingUp = `It continues by itself when the replicas on ${names(filling)} have caught up, which needs room on their disks.`;
   const advice = [
-    ...(filling.length === 0 ? [] : [`It continues by itself when the replicas on ${names(filling)} have caught up.`]),
+    ...(filling.length === 0 ? [] : [catchingUp]),
     ...(down.length === 0 ? [] : [`Bring back ${names(down)}.`]),
     ...(mayBePair ? ['If the consumers get no messages, they wait for that node too.'] : []),
     `To confirm with fewer copies, which another failure may destroy: ${forcing(queue, rows, policies)}`,
