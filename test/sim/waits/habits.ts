@@ -54,12 +54,13 @@ function served(world: WaitWorld, name: string, policy = {}, vhost = '/'): JobQu
 }
 
 /**
- * Plans customers that get one job an hour. Some come before the last fault, and new ones after it. Up to 15 have a second
- * job. More waiting groups could fill the smallest share, and later jobs then wait for them (limits.md).
+ * Plans customers that get one job an hour. Some come before the last fault, and new ones after it. They have a second job,
+ * but in a shortage only 15 do. More waiting groups could fill the smallest share, and later jobs then wait for them (limits.md).
  */
-function hourlyCustomers(world: WaitWorld, count: number): JobQueue {
+function hourlyCustomers(world: WaitWorld, count: number, isShort: boolean): JobQueue {
   const queue = served(world, 'hourly', HOURLY);
-  new Producer(world, queue, { ...MANY, count: count + Math.min(count, 15), keyOf: (index) => `old ${index % count}` });
+  const secondCount = isShort ? Math.min(count, 15) : count;
+  new Producer(world, queue, { ...MANY, count: count + secondCount, keyOf: (index) => `old ${index % count}` });
   new Producer(world, queue, NEW_KEYS);
   return queue;
 }
@@ -254,7 +255,7 @@ export const HABITS = {
     nodeCount: 1,
     plan(world, _random, isShort) {
       if (!isShort) return;
-      hourlyCustomers(world, 2);
+      hourlyCustomers(world, 2, isShort);
       world.lastFaults.push(() => world.restart(world.nodes, 500));
     },
   },
@@ -262,8 +263,8 @@ export const HABITS = {
   'hourly-failover': {
     fills: null,
     nodeCount: 3,
-    plan(world) {
-      const queue = hourlyCustomers(world, 60);
+    plan(world, _random, isShort) {
+      const queue = hourlyCustomers(world, 60, isShort);
       world.lastFaults.push(() => world.restart([world.leadingNode(queue)], 500));
     },
   },
@@ -272,7 +273,7 @@ export const HABITS = {
     fills: null,
     limits: ['sharedBytesMax', 'restsMax'],
     nodeCount: 3,
-    plan: (world) => void hourlyCustomers(world, 60),
+    plan: (world, _random, isShort) => void hourlyCustomers(world, 60, isShort),
   },
   /** All jobs of one group fail, and wait for an hour. Other groups follow. */
   'failing-import': {
