@@ -8,7 +8,9 @@
 import { invariant } from '../../proto/base/invariant.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../proto/base/time/turn-queue.ts';
 import { AddressCache } from '../../proto/entry/address-cache.ts';
+import { hasParts } from '../../proto/entry/entry-codec.ts';
 import { PART_LANE } from '../../proto/entry/part-entry.ts';
+import { VALUE_BYTES_MIN } from '../bodies/references.ts';
 import { isSealed, VALUE_HEADER_BYTES, VALUE_VERSION } from '../database/checksum.ts';
 import { type DamagePolicy, reportDamage } from '../database/damage.ts';
 import { type CommitSource, Database, type DatabaseOptions, type SpaceWatch } from '../database/database.ts';
@@ -26,6 +28,7 @@ import { decodeEach, keyAfter, lastKey, readAll } from '../database/read-all.ts'
 import { acceptLoss } from '../loss/accept-loss.ts';
 import { type LiveSums, liveBytesOf } from '../reclaim/dead-span.ts';
 import { Reclaimer } from '../reclaim/reclaimer.ts';
+import { PART_BYTES } from './body-parts.ts';
 import { CleanStopWrite, type HandedOut, readCleanStop } from './clean-stop.ts';
 import { LevelQueueLog } from './level-queue-log.ts';
 import type { LogStore, Step } from './log-store.ts';
@@ -69,6 +72,7 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
   private readonly replicas = new Map<number, readonly LaneSize[]>();
   /** By queue id: the number of removed logs whose keys still exist, and the new logs that wait for their deletion. */
   private readonly leaving = new Map<number, { count: number; readonly waiting: CommitSource[] }>();
+  private pieces: KeyValueDatabase['pieces'] = undefined;
   private steps: Step[] = [];
   private hasFailed = false;
   private rangesInWork = 0;
@@ -127,6 +131,7 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
     for (const prefix of [Prefix.records, Prefix.parts]) await reclaimer.addUnowned([...gapsBetween(prefix, queueIds)]);
     const store = new LevelMessageStore(database, reclaimer, turn, events, before + 1, states, incarnation, handedOut);
     database.markDirty(new GenerationWrite(before + 1));
+    store.pieces = kv.pieces;
     store.sequences = sequences.byQueue;
     store.returns = returns.byQueue;
     for (const key of [...sequences.damagedKeys, ...returns.damagedKeys]) store.sweepAway([[key, keyAfter(key)]], 0);
@@ -243,6 +248,12 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
     // The size of a message includes its parts.
     const chains = log?.chains ?? this.replicas.get(queueId)?.filter(({ lane }) => lane !== PART_LANE) ?? [];
     return chains.reduce((sum, chain) => sum + liveBytesOf(chain), log?.appendBytes ?? 0);
+  }
+
+  bytesOfCopies(bodyBytes: number, count: number): number {
+    if (count === 0 || this.pieces?.isEnabled !== true || !hasParts(bodyBytes)) return count * bodyBytes;
+    const lastBytes = bodyBytes % PART_BYTES;
+    return bodyBytes + (count - 1) * (lastBytes < VALUE_BYTES_MIN ? lastBytes : 0);
   }
 
   hurry(): void {

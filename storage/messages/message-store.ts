@@ -210,6 +210,8 @@ export interface MessageStore {
   readonly unwrittenBytes: number;
   /** Returns about how much space the messages of a queue take, with either kind of log. Absent in memory, like `reclaimer`. */
   bytesOf?(queueId: number): number;
+  /** Returns about how much space a persistent body takes in this many queues. */
+  bytesOfCopies?(bodyBytes: number, count: number): number;
   readonly reclaimer?: { setAlarm(isRaised: boolean): void };
   /** Commits pending data and closes the store. No other call may follow. */
   close(): Promise<void>;

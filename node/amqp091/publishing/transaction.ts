@@ -39,7 +39,7 @@ export interface TransactionContent {
 }
 
 export class Transaction {
-  /** The size of its messages in all their queues. */
+  /** The space that its messages need on the disk of this node. */
   copyBytes = 0;
   private publishes: TransactionPublish[] = [];
   private settles: TransactionSettle[] = [];

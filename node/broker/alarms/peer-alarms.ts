@@ -3,13 +3,16 @@
  * and if it has no room on the disk of its leader or of a replica in sync, which may be this node (disk-room.ts). A
  * memory alarm also blocks those who send direct replies to the node.
  *
+ * A node without an alarm takes one message beyond its room if the queue can do without that node. The write raises its
+ * alarm, and only that takes it out of the in-sync set.
+ *
  * A migration blocks queues in the same way until their backlog has arrived, but only for clients.
  *
  * A publisher keeps its messages for a blocked queue in its line (publishing/publish-line.ts).
  *
  * Source: docs/operating/alarms.md.
  */
-import type { NodeDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { NodeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { ChurnSet } from '../../../proto/base/collections/churn-set.ts';
 import type { Clock } from '../../../proto/base/time/clock.ts';
 import type { DiskRoom } from '../../../proto/peer/member-frames.ts';
@@ -34,6 +37,12 @@ export interface PeerBlock {
   readonly sinceMs: number;
 }
 
+/** A queue whose disk has no room for a message or a transaction of `bytes`. */
+export interface RoomWait extends Pick<QueueDefinition, 'vhost' | 'name'> {
+  readonly reason: string;
+  readonly bytes: number;
+}
+
 export interface PeerAlarmWatcher {
   /** Called when a queue may have become blocked or free. Must not publish within the call. */
   onPeerAlarms(): void;
@@ -55,6 +64,8 @@ const AWAITS_BACKLOG = 'waiting for the backlog of a migration';
 export const CHARGED_BYTES_MIN = 16 * 1024;
 /** Publishers that wait for room on a disk ask again after this time. */
 const RETRY_MS = 200;
+/** A wait for room is reported after this time. It has ended if no publisher has asked for as long. */
+const LASTING_MS = 1000;
 
 export class PeerAlarms implements DeadlineItem {
   deadlineIndex = -1;
@@ -63,6 +74,8 @@ export class PeerAlarms implements DeadlineItem {
   isAny = false;
   private readonly context: { readonly nodeId: string; readonly clock: Clock; readonly deadlines: Deadlines };
   private readonly nodes = new Map<string, WatchedNode>();
+  /** By the id of the queue. */
+  private readonly waits = new Map<number, RoomWait & { readonly sinceMs: number; readonly askedMs: number }>();
   private backlogs: AwaitedBacklogs = new Map();
   /** See `beginStop`. */
   private lastBytes = 0;
@@ -109,8 +122,8 @@ export class PeerAlarms implements DeadlineItem {
   /** Returns why a queue cannot take a message of this size, or null. @param isTaken charges the disks if it can */
   reasonFor(destination: Blockable | null, kind: SenderKind, bytes = 0, isTaken = false): string | null {
     if (!this.isAny && bytes < CHARGED_BYTES_MIN) return null;
-    const store = destination === null || destination.findStore === null ? destination : destination.findStore();
-    if (store === null || store.isGone) return null;
+    const store = storeOf(destination);
+    if (store === null) return null;
     const { queue } = store;
     const { leader, replication, vhost, name } = queue.definition;
     const awaited = isClient(kind) ? this.backlogs.get(vhost) : undefined;
@@ -126,14 +139,64 @@ export class PeerAlarms implements DeadlineItem {
       if (node === undefined || (skipsOwn && nodeId === this.context.nodeId)) continue;
       if (node.memory && (nodeId === leader || node.isRam)) return node.reason;
       if (!node.disk && bytes < CHARGED_BYTES_MIN) continue;
-      if (bytes < (node.account.roomFor(queue, isMove) ?? (node.disk ? 0 : Infinity))) continue;
-      if (this.deadlineIndex === -1) this.context.deadlines.set(this, this.context.clock.monotonicMs() + RETRY_MS);
-      return node.reason;
+      const room = roomOn(node, queue, isMove);
+      if (bytes < room || (!node.disk && room > 0 && this.fitsEnoughReplicas(queue, isMove, bytes))) continue;
+      return this.awaitRoom(node, queue, bytes);
     }
     if (!isTaken) return null;
     if (this.lastBytes > 0) this.lastBytes -= bytes;
     for (let i = 0; i < nodeCount; i++) this.nodes.get(replication?.inSync[i] ?? leader)?.account.charge(queue, bytes);
     return null;
+  }
+
+  /** Returns whether the replicas with room suffice for a confirm (rules min-in-sync and second-copy). */
+  private fitsEnoughReplicas(queue: Queue, isMove: boolean, bytes: number): boolean {
+    const { inSync = [], minInSync = 1 } = queue.definition.replication ?? {};
+    const fitting = inSync.filter((nodeId) => {
+      const node = this.nodes.get(nodeId);
+      return node !== undefined && !node.isRam && bytes < roomOn(node, queue, isMove);
+    });
+    return fitting.length >= Math.max(2, minInSync);
+  }
+
+  /** Returns whether the disk of this node takes the messages of a queue. */
+  isHere(destination: Blockable): boolean {
+    const { nodeId } = this.context;
+    const definition = storeOf(destination)?.queue.definition;
+    return definition?.replication?.inSync.includes(nodeId) ?? definition?.leader === nodeId;
+  }
+
+  /** Returns why this node cannot store a commit of this size in its queues, or null. */
+  reasonForCommit(destinations: readonly Blockable[], bytes: number): string | null {
+    const node = this.nodes.get(this.context.nodeId);
+    if (node === undefined || bytes < this.lastBytes || (!node.disk && bytes < CHARGED_BYTES_MIN)) return null;
+    for (const destination of destinations) {
+      const queue = storeOf(destination)?.queue;
+      if (queue !== undefined && bytes >= roomOn(node, queue, false)) return this.awaitRoom(node, queue, bytes);
+    }
+    return null;
+  }
+
+  /** Plans the next attempt, and returns the reason of the wait. */
+  private awaitRoom({ disk, reason }: WatchedNode, { definition }: Queue, bytes: number): string {
+    const askedMs = this.context.clock.monotonicMs();
+    if (this.deadlineIndex === -1) this.context.deadlines.set(this, askedMs + RETRY_MS);
+    if (disk) return reason;
+    const known = this.waits.get(definition.id);
+    const sinceMs = known !== undefined && askedMs - known.askedMs < LASTING_MS ? known.sinceMs : askedMs;
+    this.waits.set(definition.id, { vhost: definition.vhost, name: definition.name, reason, bytes, sinceMs, askedMs });
+    return reason;
+  }
+
+  /** The lasting waits of this node's publishers for disks that have no alarm. */
+  get roomWaits(): RoomWait[] {
+    this.forgetEndedWaits();
+    return [...this.waits.values()].filter(({ sinceMs, askedMs }) => askedMs - sinceMs >= LASTING_MS);
+  }
+
+  private forgetEndedWaits(): void {
+    const nowMs = this.context.clock.monotonicMs();
+    for (const [id, { askedMs }] of this.waits) if (nowMs - askedMs >= LASTING_MS) this.waits.delete(id);
   }
 
   /** Returns why those who send direct replies to a node are blocked, or null. */
@@ -157,6 +220,17 @@ export class PeerAlarms implements DeadlineItem {
 
   /** Tells the watchers. */
   advance(): void {
+    this.forgetEndedWaits();
     for (const watcher of [...this.watchers]) watcher.onPeerAlarms();
   }
+}
+
+/** Returns the queue that stores the messages of a destination, or null if it does not exist. */
+function storeOf(destination: Blockable | null): Blockable | null {
+  const store = destination === null || destination.findStore === null ? destination : destination.findStore();
+  return store === null || store.isGone ? null : store;
+}
+
+function roomOn({ account, disk }: WatchedNode, queue: Queue, isMove: boolean): number {
+  return account.roomFor(queue, isMove) ?? (disk ? 0 : Infinity);
 }

@@ -102,6 +102,7 @@ export class ClientMemory extends Tally {
 
 /** Counts the bytes of one connection, or of one transaction. */
 export class MemoryHolder extends Tally {
+  readonly vhost: string;
   readonly tenant: Tenant;
   private readonly memory: ClientMemory;
   private readonly owner: HolderOwner;
@@ -110,6 +111,7 @@ export class MemoryHolder extends Tally {
   constructor(memory: ClientMemory, vhost: string, owner: HolderOwner) {
     super();
     this.memory = memory;
+    this.vhost = vhost;
     this.tenant = memory.tenantOf(vhost);
     this.owner = owner;
   }

@@ -11,13 +11,23 @@ import type { HolderId } from '../queue/queue.ts';
 import type { ClientMemory } from './client-memory.ts';
 import type { Identity, Session, SessionEventListener } from './session.ts';
 
+/** See `VhostWaiting`. */
+interface WaitingRoom {
+  readonly isFull: boolean;
+  readonly isHalfFull: boolean;
+  readonly blockedCount: number;
+  freeBytes(fraction: number): number;
+}
+
 export interface BrokerForFrontEnds {
   readonly clock: Clock;
   readonly turn: TurnQueue;
   readonly alarms: AlarmBoard;
   readonly peerAlarms: PeerAlarms;
   /** The publishes that wait on this node. */
-  readonly waitingMemory: { of(vhost: string): { readonly isFull: boolean; readonly isHalfFull: boolean } };
+  readonly waitingMemory: {
+    of(vhost: string): WaitingRoom;
+  };
   readonly clientMemory: ClientMemory;
   /** The large messages that are being sent. */
   readonly output: Loans;

@@ -166,9 +166,14 @@ export interface Publisher {
   /** Returns why a queue of the message is blocked, or null. */
   alarmFor(route: Route, message: Message): string | null;
   /**
-   * Blocks the publisher of a transaction until the queues of its new message have room for all its copies.
+   * Blocks the publisher until the queues of a route take a message of this size, and returns whether it must wait.
+   * Returns null if the queues depend on the message.
+   */
+  awaitQueues?(route: Route, bodyBytes: number): boolean | null;
+  /**
+   * Blocks the publisher of a transaction until the queues take its new message, and this node has room for the commit.
    * @param earlierBytes the result for its previous message
-   * @returns the size of these copies
+   * @returns what the commit stores on this node
    */
   awaitRoom?(route: Route, message: Message, earlierBytes: number): number;
   /** Returns false only if it is certain that no queue of the route stores the message durably. */

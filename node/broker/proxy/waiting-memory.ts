@@ -41,6 +41,8 @@ export class WaitingMemory {
 export class VhostWaiting {
   readonly node: WaitingMemory;
   readonly claim: Claim;
+  /** The number of clients' publishers that an alarm or a lack of room blocks. */
+  blockedCount = 0;
   /** The number of holders that have each message. The content of a fan-out counts once. */
   private readonly copies = new Map<Message, number>();
   /** The ids of the queues whose losses were logged since hardly anything waited. */

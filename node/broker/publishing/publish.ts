@@ -18,6 +18,7 @@ import { notFound } from '../base/names.ts';
 import { Refusal } from '../base/refusal.ts';
 import type { ClientKind } from '../base/sender-kind.ts';
 import type { Share } from '../base/shares.ts';
+import type { QueueDestination } from '../exchange/binding.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import type { Matches } from '../exchange/matches.ts';
 import { unknownTypeRefusal } from '../exchange/unknown-type.ts';
@@ -191,34 +192,42 @@ export class BrokerPublisher implements Publisher {
     return route.linesFor(message)?.map((it) => it.destination) ?? this.walk(route, message).queues;
   }
 
-  alarmFor(route: PublisherRoute, message: Message, bytes = message.bodyBytes): string | null {
-    const { peerAlarms } = this.context;
-    if (!peerAlarms.isAny && bytes < CHARGED_BYTES_MIN) return null;
-    for (const queue of this.destinationsOf(route, message)) {
-      const reason = queue.isBestEffort ? null : peerAlarms.reasonFor(queue, 'client', bytes);
+  alarmFor(route: PublisherRoute, message: Message): string | null {
+    if (!this.context.peerAlarms.isAny && message.bodyBytes < CHARGED_BYTES_MIN) return null;
+    return this.alarmOf(this.destinationsOf(route, message), message.bodyBytes);
+  }
+
+  private alarmOf(queues: Matches['queues'], bytes: number): string | null {
+    for (const queue of queues) {
+      const reason = queue.isBestEffort ? null : this.context.peerAlarms.reasonFor(queue, 'client', bytes);
       if (reason !== null) return reason;
     }
     return null;
   }
 
-  awaitRoom(route: PublisherRoute, message: Message, earlierBytes: number): number {
-    const bytes =
-      earlierBytes + message.bodyBytes * (route.linesFor(message) ?? this.walk(route, message).queues).length;
-    if (this.alarmFor(route, message, bytes) !== null) this.blockUntilRoom(route, message, bytes);
-    return bytes;
+  awaitQueues(route: PublisherRoute, bodyBytes: number): boolean | null {
+    const queues = route.lines?.map((it) => it.destination);
+    if (queues === undefined) return null;
+    // After a change of the topology, the caller asks again.
+    return this.writer.blockWhile(() => (this.isCurrent(route) ? this.alarmOf(queues, bodyBytes) : null));
   }
 
-  private blockUntilRoom(route: PublisherRoute, message: Message, bytes: number): void {
-    this.writer.blockWhile(() => this.alarmFor(route, message, bytes));
+  /** Other nodes need no room for the whole transaction, because they get its copies one by one. */
+  awaitRoom(route: PublisherRoute, message: Message, earlierBytes: number): number {
+    const { peerAlarms, store } = this.context;
+    const { bodyBytes } = message;
+    const own = this.destinationsOf(route, message).filter((it) => stores(it, message) && peerAlarms.isHere(it));
+    const sharing = own.reduce((count, { queue }) => count + Number(queue.definition.type !== 'stream'), 0);
+    const sharedBytes = store.bytesOfCopies?.(bodyBytes, sharing) ?? bodyBytes * sharing;
+    const bytes = earlierBytes + sharedBytes + bodyBytes * (own.length - sharing);
+    this.writer.blockWhile(() => this.alarmFor(route, message) ?? peerAlarms.reasonForCommit(own, bytes));
+    return bytes;
   }
 
   mayStore(route: PublisherRoute, message: Message): boolean {
     const lines = route.linesFor(message);
     if (lines === null || !this.isCurrent(route)) return true;
-    for (const { destination } of lines) {
-      const { isDurable, type } = destination.queue.definition;
-      if (isDurable && (message.isPersistent || type !== 'classic')) return true;
-    }
+    for (const { destination } of lines) if (stores(destination, message)) return true;
     return false;
   }
 
@@ -311,6 +320,10 @@ export class BrokerPublisher implements Publisher {
     const { vhost, exchange, address, topic } = route;
     return this.context.router.route(vhost, exchange, address.routingKey, message.extraRoutingKeys, message, topic);
   }
+}
+
+function stores({ queue: { definition } }: QueueDestination, message: Message): boolean {
+  return definition.isDurable && (message.isPersistent || definition.type !== 'classic');
 }
 
 /**

@@ -55,7 +55,7 @@ export const UNHEARD: PublisherSink = { onPublishDone() {}, onPublisherFlow() {}
 export const UNHEARD_BLOCKED: PublisherSink = { ...UNHEARD, onBlocked() {} };
 
 export interface QueueWriterContext extends GateContext {
-  readonly store: Pick<MessageStore, 'hurry'>;
+  readonly store: Pick<MessageStore, 'hurry' | 'bytesOfCopies'>;
   readonly peerAlarms: PeerAlarms;
   readonly wideFanout: WideFanout;
   readonly windDown?: WindDown;
@@ -93,6 +93,7 @@ export class QueueWriter implements LineOwner, Flushable, DeadlineItem, PeerAlar
   /** The vhost of the first line that has waited, which pays `ownBytes` for the writer itself. */
   private payer: VhostWaiting | null = null;
   private ownBytes = 0;
+  private isCountedAsBlocked = false;
   private isOverLimit = false;
   private isFlowOpen = true;
 
@@ -255,6 +256,9 @@ export class QueueWriter implements LineOwner, Flushable, DeadlineItem, PeerAlar
     this.payer ??= line?.share.memory ?? null;
     if (this.payer === null) return;
     const bytes = (this.counts.waiting > 0 ? WRITER_BYTES : 0) + (this.block === null ? 0 : CONNECTION_BYTES);
+    const isBlocked = this.block !== null && isClient(this.kind);
+    this.payer.blockedCount += Number(isBlocked) - Number(this.isCountedAsBlocked);
+    this.isCountedAsBlocked = isBlocked;
     this.payer.add(bytes - this.ownBytes);
     this.ownBytes = bytes;
   }
@@ -296,11 +300,12 @@ export class QueueWriter implements LineOwner, Flushable, DeadlineItem, PeerAlar
     this.context.turn.markDirty(this);
   }
 
-  /** Blocks the publisher until `reason` returns null, for messages that do not wait in a line. */
-  blockWhile(reason: () => string | null): void {
-    if (reason() === null) return;
+  /** Blocks the publisher until `reason` returns null, for messages that do not wait in a line. Returns whether it did. */
+  blockWhile(reason: () => string | null): boolean {
+    if (reason() === null) return false;
     this.reason = reason;
     this.reportBlock();
+    return true;
   }
 
   admits(line: PublishLine, { bodyBytes }: Message): boolean {

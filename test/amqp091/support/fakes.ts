@@ -342,7 +342,9 @@ export class FakeBroker implements BrokerForFrontEnds {
   readonly waitingMemory = {
     isFull: false,
     isHalfFull: false,
-    of: (): { isFull: boolean; isHalfFull: boolean } => this.waitingMemory,
+    blockedCount: 0,
+    freeBytes: () => 0,
+    of: (): ReturnType<BrokerForFrontEnds['waitingMemory']['of']> => this.waitingMemory,
   };
   readonly clientMemory = clientMemoryOf({ clientBytesMax: 4_000_000, messageBytesMax: 1_000_000 });
   readonly output: Loans;

@@ -63,6 +63,29 @@ test('only the task of an exchange may move a message into a large queue of that
   );
 });
 
+for (const [name, rooms, minInSync, expected] of [
+  ['passes a replica that the queue can do without', [900, 900, 10], 2, null],
+  ['passes a leader that can be replaced', [10, 900, 900], 2, null],
+  ['waits for a replica that the minimum needs', [900, 900, 10], 3, 'low on disk on node c'],
+  ['waits if only one replica has room', [900, 10, 10], 2, 'low on disk on node b'],
+  ['waits for the second copy', [900, 10], 1, 'low on disk on node b'],
+] as const) {
+  test(`without an alarm, a message that does not fit ${name}`, () => {
+    const clock = { monotonicMs: () => 0, wallMs: () => 0 };
+    const alarms = new PeerAlarms({ nodeId: 'own', clock, deadlines: { set() {} } });
+    const inSync = rooms.map((kilobytes, i) => {
+      const [nodeId, room] = ['abc'[i]!, { bytes: 1000 * kilobytes, largeVhosts: [], largeQueues: [] }];
+      alarms.set({ nodeId, name: nodeId, kind: 'disc' }, { memory: false, disk: false }, () => room);
+      return nodeId;
+    });
+    const queue = { definition: { ...HOLDERS[0], leader: 'a', replication: { inSync, minInSync } } };
+    const send = () =>
+      alarms.reasonFor({ queue: queue as unknown as Queue, isGone: false, findStore: null }, 'client', 100_000, true);
+    assert.equal(send(), expected);
+    assert.notEqual(send(), null, 'the next one waits for a report of the small disk');
+  });
+}
+
 test('a limit that exceeds the free space by 1 GiB blocks everything', () => {
   assert.equal(shared(900 * GIB, 901 * GIB), null);
 });

@@ -15,7 +15,7 @@ import type { SimDatabase } from './sim-database.ts';
 
 export class SharingDatabase extends WrappedDatabase {
   private readonly disk: SimDatabase;
-  private readonly pieces: SharedPieces;
+  readonly pieces: SharedPieces;
 
   private constructor(disk: SimDatabase, pieces: SharedPieces) {
     super(disk);
