@@ -212,6 +212,15 @@ test('the files of a vhost take at most half of the spare space, and are given u
   assert.match(events.join('\n'), /^greedy: the disk alarm does not end.*$/);
 });
 
+test('files that keep a partial disk alarm raised cost no connection during a memory alarm', async () => {
+  const { broker, disk, pass, events, upload } = spoolWorld();
+  await upload('one').send(3 * MB);
+  broker.alarms.raise('low on memory');
+  disk.capacityBytes = MB;
+  await pass(5000);
+  assert.deepEqual(events, []);
+});
+
 test('a damaged file is not published', async () => {
   const { disk, pass, events, upload } = spoolWorld();
   const one = upload('one');

@@ -9,7 +9,7 @@
  */
 
 import { membersOf } from '../../../cluster/metadata/members.ts';
-import { ReplyCode } from '../../../proto/amqp091/errors.ts';
+import { AmqpError, ReplyCode } from '../../../proto/amqp091/errors.ts';
 import { decodeMethod } from '../../../proto/amqp091/method-codec.ts';
 import { MethodId } from '../../../proto/amqp091/methods.generated.ts';
 import { ownBytes } from '../../../proto/base/bytes/copy-bytes.ts';
@@ -43,6 +43,8 @@ export const COMMITTED_BYTES_PER_TURN_MAX = 16 * 1024 * 1024;
 const TICKET_BYTES = 2;
 /** Size of the fields class, weight and body size, which come before the property flags. */
 const CONTENT_HEADER_BYTES = 12;
+/** The names of the headers CC and BCC both contain this. */
+const EXTRA_KEYS_NAME = Buffer.from('CC');
 
 export class ChannelPublish implements PublisherSink, ConfirmsOwner, HolderOwner {
   mode: 'plain' | 'confirm' | 'tx' = 'plain';
@@ -57,6 +59,9 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, HolderOwner
   /** Created for the first message whose frames do not arrive in one chunk. */
   private content: ContentAssembler | null = null;
   private body: UnfinishedBody | null = null;
+  /** Refers to the message in `content`. */
+  private mayHaveExtraKeys = false;
+  private isBlocked = false;
   private confirms: Confirms | null = null;
   /** Null unless a tx.commit is unanswered. */
   commit: Commit | null = null;
@@ -102,6 +107,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, HolderOwner
 
   onHeader(bytes: Buffer, start: number, end: number): void {
     const content = this.assembler();
+    this.mayHaveExtraKeys = bytes.subarray(start, end).includes(EXTRA_KEYS_NAME);
     if (content.onHeader(bytes, start, end)) this.publishGathered(content);
     else this.body!.setBytes(content.gatheredBytes);
   }
@@ -121,10 +127,28 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, HolderOwner
   private assembler(): ContentAssembler {
     if (this.content !== null) return this.content;
     const { host, number } = this.channel;
-    const reader = { pause: host.pauseReading.bind(host), resume: host.resumeReading.bind(host) };
+    const reader = {
+      pause: host.pauseReading.bind(host),
+      resume: host.resumeReading.bind(host),
+      mustWait: () => this.awaitQueues(),
+    };
     this.content = new ContentAssembler(host.maxMessageBytes, host.outbox.pool);
     this.body = new UnfinishedBody(host.context.spool, host.memory, reader, `body:${number}`, this.content);
     return this.content;
+  }
+
+  /** Blocks the connection while the queues of the unfinished message have no room for it. See `BodyReader.mustWait`. */
+  private awaitQueues(): boolean | null {
+    if (this.isBlocked) return true;
+    if (this.mayHaveExtraKeys) return null;
+    const { args, bodyBytes } = this.content!;
+    try {
+      return this.publisher.awaitQueues?.(this.findRoute(args, 0, args.length).route, bodyBytes) ?? null;
+    } catch (error) {
+      // Expected: a refusal, or an open question to a backend. Both are handled when the message is complete.
+      if (error instanceof AmqpError || error instanceof Undecided) return null;
+      throw error;
+    }
   }
 
   private publishGathered(content: ContentAssembler): void {
@@ -275,6 +299,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, HolderOwner
   }
 
   onBlocked(block: PeerBlock | null): void {
+    this.isBlocked = block !== null;
     if (block === null || !this.isClosed) this.channel.host.alarmBlocker.onPeerBlock(this, block, this.mode);
   }
 

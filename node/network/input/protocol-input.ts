@@ -10,8 +10,8 @@ import { type HolderOwner, MemoryHolder } from '../../broker/front-end/client-me
 import type { ConnectionCounters } from '../../broker/front-end/front-end.ts';
 import type { ClientSocket, SocketListener } from '../client-socket.ts';
 import type { FrontEndContext } from '../front-end-context.ts';
-import { INPUT_BYTES_PER_TURN, ReadingGate, type ReadingGateOwner } from './reading-gate.ts';
-import { type BodySource, UnfinishedBody } from './unfinished-body.ts';
+import { INPUT_BYTES_PER_TURN, ReadingGate, type ReadingGateOwner, type WaitReason } from './reading-gate.ts';
+import { type BodySource, REASONS, UnfinishedBody } from './unfinished-body.ts';
 
 /** A parser that keeps its input while it is stopped. `push` and `resume` throw if the input is invalid or refused. */
 export interface ProtocolParser extends BodySource {
@@ -67,6 +67,12 @@ export class ProtocolInput<Parser extends ProtocolParser> implements SocketListe
     this.parser = parser;
     this.gate = new ReadingGate(this, broker.turn, broker.clock, inputTurn, owner.socket.stranger);
     this.memory = asNode(() => new MemoryHolder(broker.clientMemory, '', owner));
+  }
+
+  /** Null unless the spool holds a body of this connection. Its other pauses are short. */
+  get bodyHeldBy(): WaitReason | null {
+    const { heldBy } = this.gate;
+    return heldBy?.what === REASONS.held ? heldBy : null;
   }
 
   /** Counts the input for this vhost from now on. */

@@ -4,9 +4,13 @@
  *
  *   arriving --> writing --> arriving --> complete        the connection is read only in `arriving`
  *          \---> waiting --/
+ *           \--> held ----/
  *
  * A body is `waiting` if it can get no file. One connection of each vhost may then finish a body in memory. It is closed
  * if it hardly sends anything while others wait.
+ *
+ * A body is `held` while blocked messages use up the memory for waiting ones, because it would only join them. Its rest
+ * stays with the client. A body goes on if its queues are known to take it.
  */
 import { errorText } from '../../../proto/base/text/error-text.ts';
 import { dueMs } from '../../../proto/base/time/clock.ts';
@@ -35,9 +39,11 @@ const DISK_CHECK_MS = 2000;
 /** The body that others wait for must grow by this much in this time. */
 const PROGRESS_BYTES = 128 * 1024;
 export const PROGRESS_MS = 10_000;
+/** Bodies with unknown queues may double the memory for waiting messages. Each may take this fraction of what is left. */
+const UNKNOWN_SHARE = 1 / 64;
 
 export interface SpoolHost {
-  readonly broker: Pick<BrokerForFrontEnds, 'clock' | 'alarms' | 'clientMemory'>;
+  readonly broker: Pick<BrokerForFrontEnds, 'clock' | 'alarms' | 'clientMemory' | 'waitingMemory'>;
   readonly timers: Timers;
   readonly memory: { readonly roomBytes: number; collectEarly(): number };
   /** `spareBytes` is the free space above the alarm's limit. Null without a data directory. */
@@ -72,7 +78,21 @@ export class Spool implements BodyKeeper {
   onGrown(body: UnfinishedBody): void {
     this.bodies.add(body);
     if (this.timer === null) this.wake(TICK_MS);
-    if (body.state === 'arriving' && !body.holder.hasSpareRoom) this.makeRoom(body);
+    if (body.state === 'arriving' && !this.hold(body) && !body.holder.hasSpareRoom) this.makeRoom(body);
+  }
+
+  private mustHold({ holder, reader, bytes }: UnfinishedBody): boolean {
+    const waiting = this.host.broker.waitingMemory.of(holder.vhost);
+    if (waiting.blockedCount === 0 || !waiting.isFull || bytes <= SMALL_BYTES) return false;
+    return reader.mustWait?.() ?? bytes > UNKNOWN_SHARE * (waiting.freeBytes(2) - holder.tenant.input);
+  }
+
+  /** Returns false if the body may grow. */
+  private hold(body: UnfinishedBody): boolean {
+    if (!this.mustHold(body)) return false;
+    this.endFavour(body);
+    body.enter('held');
+    return true;
   }
 
   onComplete(body: UnfinishedBody): void {
@@ -102,14 +122,14 @@ export class Spool implements BodyKeeper {
     const { clientMemory, alarms } = this.host.broker;
     this.timer = null;
     if (this.bodies.size > 0) this.wake(TICK_MS);
-    if (alarms.reason !== null) this.freeDisk(nowMs);
-    else if (this.reading === null) this.readNext(nowMs);
+    if (alarms.reason?.includes('disk') === true) this.freeDisk(nowMs);
+    if (alarms.reason === null && this.reading === null) this.readNext(nowMs);
     const isMuch = alarms.reason !== null || clientMemory.input > clientMemory.bytesMax / 8;
     for (const body of this.bodies) {
       body.sinceMs ??= nowMs;
       const isSlow = nowMs - body.sinceMs > SLOW_MS && body.sourceBytes + body.partBytes > SMALL_BYTES;
       const isInTheWay = isSlow || (body.state === 'complete' && !body.holder.hasSpareRoom);
-      if (body.state === 'waiting') this.goOnWaiting(body, nowMs);
+      if (body.state === 'waiting' || body.state === 'held') this.goOnWaiting(body, nowMs);
       else if (isMuch && isInTheWay && body !== this.reading) this.write(body);
     }
   }
@@ -124,6 +144,7 @@ export class Spool implements BodyKeeper {
   }
 
   private goOnWaiting(body: UnfinishedBody, nowMs: number): void {
+    if (this.hold(body)) return;
     if (body.holder.hasSpareRoom) body.enter('arriving');
     else this.makeRoom(body);
     const favoured = this.favoured.get(body.holder.tenant);
@@ -176,9 +197,10 @@ export class Spool implements BodyKeeper {
   /** Reads the first body that fits, of those that are first in their vhost. */
   private readNext(nowMs: number): void {
     const tenants = new Set<Tenant>();
-    this.shortSinceMs = this.complete.size === 0 ? null : (this.shortSinceMs ?? nowMs);
+    const ready = [...this.complete].filter((body) => !this.mustHold(body));
+    this.shortSinceMs = ready.length === 0 ? null : (this.shortSinceMs ?? nowMs);
     const unwrittenBytes = this.writingBytes + (this.host.disk?.unwrittenBytes ?? 0);
-    for (const body of this.complete) {
+    for (const body of ready) {
       if (tenants.has(body.holder.tenant)) continue;
       const isFirst = tenants.add(body.holder.tenant).size === 1;
       const slowBytes = body.bytes + UNWRITTEN_FACTOR * Math.min(body.bytes, unwrittenBytes);

@@ -19,6 +19,8 @@ export interface BodyKeeper {
 export interface BodyReader {
   pause(reason: string, what: string): void;
   resume(reason: string): void;
+  /** Returns whether the message would have to wait for its queues, or null if they are not known yet. */
+  mustWait?(): boolean | null;
 }
 
 export interface BodySource {
@@ -26,9 +28,10 @@ export interface BodySource {
   takeParts(): Buffer[];
 }
 
-const REASONS = {
+export const REASONS = {
   writing: 'a large message is written to a temporary file',
   waiting: 'other large messages of this vhost use its memory',
+  held: 'a large message waits, because blocked messages of this vhost use its memory',
   complete: 'a large message waits for memory',
 } as const;
 
@@ -42,8 +45,8 @@ export class UnfinishedBody {
   onRead: ((whole: Buffer | null) => void) | null = null;
   readonly holder: MemoryHolder;
   readonly source: BodySource | null;
+  readonly reader: BodyReader;
   private readonly spool: BodyKeeper;
-  private readonly reader: BodyReader;
   private readonly name: string;
 
   /**

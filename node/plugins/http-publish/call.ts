@@ -103,7 +103,9 @@ export class Call {
     const { broker, spool } = connection.context.node;
     const parts = new BodyParts();
     const memory = new MemoryHolder(broker.clientMemory, client.identity.vhost, connection);
-    const body = new UnfinishedBody(spool, memory, request, 'body', parts);
+    // A request for a blocked queue gets status 503.
+    const reader = { pause: () => request.pause(), resume: () => request.resume(), mustWait: () => false };
+    const body = new UnfinishedBody(spool, memory, reader, 'body', parts);
     this.body = body;
     /** A body that arrives in one chunk is not copied. */
     let only: Buffer | null = null;

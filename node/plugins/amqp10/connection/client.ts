@@ -200,7 +200,7 @@ export class Amqp10Client implements ClientConnection, AlarmListener {
   status(): ConnectionStatus {
     const { socket, outbox, frameBytesMax } = this.connection;
     const { node, settings } = this.context;
-    let heldBy: ConnectionStatus['heldBy'] = null;
+    let heldBy = this.connection.input.bodyHeldBy;
     let peerBlock: ConnectionStatus['heldBy'] = null;
     for (const link of this.links.values()) {
       if (!(link instanceof PublishingLink)) continue;

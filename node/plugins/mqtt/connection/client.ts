@@ -177,7 +177,7 @@ export class MqttClient extends SingleChannelClient implements SessionClient, Ex
   protected describe(): OwnStatus {
     const { connection, terms } = this;
     const { peerBlock } = this.publishing;
-    const heldBy = peerBlock ?? this.requests.publishWait.heldBy;
+    const heldBy = peerBlock ?? this.requests.publishWait.heldBy ?? connection.input.bodyHeldBy;
     const isRunning = connection.state === 'running';
     const hasAlarm = this.context.node.broker.alarms.reason !== null || peerBlock !== null;
     const subscriptions = () => (connection.state === 'running' ? [...this.session.subscriptions()] : []);

@@ -155,7 +155,7 @@ export class StompClient extends SingleChannelClient {
     const { connection, terms } = this;
     const { node, settings } = this.context;
     const { peerBlock } = this.publishing;
-    const heldBy = peerBlock ?? this.publishing.publishWait.heldBy;
+    const heldBy = peerBlock ?? this.publishing.publishWait.heldBy ?? connection.input.bodyHeldBy;
     return {
       protocol: `${connection.socket.isWebSocket === true ? 'Web STOMP' : 'STOMP'} ${terms.version}`,
       authMechanism: this.mechanism,
