@@ -95,6 +95,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
     ...tableParts,
     nodeId,
     topology,
+    peerAlarms: broker.peerAlarms,
     rows,
     peers: questions,
     cluster,

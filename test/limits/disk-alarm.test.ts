@@ -42,7 +42,7 @@ async function setUp(t: TestContext, dataDir = temporaryFolder('disk-alarm')) {
     testing: { onOperable: (operable) => void found.push(operable) },
   });
   t.after(() => node.stop());
-  const { parts } = found[0]!;
+  const { parts, admin } = found[0]!;
   const monitor = parts.alarms.disk!;
   const { reader } = monitor as unknown as { reader: DiskReader };
   const setFree = async (bytes: number): Promise<void> => {
@@ -71,7 +71,7 @@ async function setUp(t: TestContext, dataDir = temporaryFolder('disk-alarm')) {
     await (await (await open()).createChannel()).consume('small', () => received++, { noAck: true });
     return () => received;
   };
-  return { node, channel, open, setFree, count, drainSmall };
+  return { node, broker: parts.broker, admin, channel, open, setFree, count, drainSmall };
 }
 
 for (const [freeBytes, queue] of [
@@ -91,8 +91,8 @@ for (const [freeBytes, queue] of [
   });
 }
 
-test('without an alarm, a message waits until it fits', async (t) => {
-  const { channel, open, setFree, count } = await setUp(t);
+test('without an alarm, a message waits until it fits, and explain names its queue', async (t) => {
+  const { admin, channel, open, setFree, count } = await setUp(t);
   await setFree(LIMIT + 500 * KIB);
   const model = await open();
   const blocked = await model.createConfirmChannel();
@@ -101,7 +101,14 @@ test('without an alarm, a message waits until it fits', async (t) => {
   channel.sendToQueue('large', Buffer.alloc(100 * KIB), PERSISTENT);
   await channel.waitForConfirms();
   assert.equal(await count('small'), 0);
+  const explain = await admin.explain();
+  const explained = async () => {
+    const all = [explain.cluster(null), explain.queue('/', 'small', null), explain.queue('/', 'large', null)];
+    return (await Promise.all(all)).map(({ findings }) => findings.some(({ code }) => code === 'no-disk-room'));
+  };
+  await eventually([true, true, false], explained);
   await Promise.all([blocked.waitForConfirms(), setFree(PLENTY)]);
+  await eventually([false, false, false], explained);
 });
 
 for (const freeBytes of [SHARED, NONE]) {
@@ -191,11 +198,59 @@ test('a transaction needs room only for the copies that it has', async (t) => {
   channel.publish({ routingKey: 'small', body: Buffer.alloc(100 * KIB) });
   channel.publish({ exchange: 'amq.fanout', routingKey: '', body: BODY });
   await channel.call('tx.commit');
-  for (let i = 0; i < 20; i++) channel.publish({ exchange: 'amq.fanout', routingKey: '', body: BODY });
+  for (let i = 0; i < 20; i++)
+    channel.publish({ exchange: 'amq.fanout', routingKey: '', body: BODY, properties: { deliveryMode: 2 } });
   const committed = channel.call('tx.commit');
   await connection.expect(0, 'connection.blocked');
   await Promise.all([committed, setFree(PLENTY)]);
 });
+
+for (const [name, deliveryMode, size] of [
+  ['transient messages', 1, 20 * KIB],
+  ['a second copy of a large body', 2, 100 * KIB],
+] as const) {
+  test(`a transaction needs no room for ${name}`, async (t) => {
+    if (deliveryMode === 2 && process.platform !== 'linux') return t.skip('only Linux has shared pieces');
+    const { node, channel: other, setFree } = await setUp(t);
+    for (let i = 0; i < 20; i++) await other.bindQueue((await other.assertQueue(`copy-${i}`)).queue, 'amq.fanout', '');
+    await setFree(LIMIT + 500 * KIB);
+    const connection = await rawConnect({ host: '127.0.0.1', port: node.ports.amqp });
+    t.after(() => connection.destroy());
+    const channel = await connection.openChannel();
+    await channel.call('tx.select');
+    const publish = { exchange: 'amq.fanout', routingKey: '', body: Buffer.alloc(size), properties: { deliveryMode } };
+    for (let i = 0; i < 3; i++) channel.publish(publish);
+    await channel.call('tx.commit');
+  });
+}
+
+for (const protocol of ['AMQP', 'AMQP with CC', 'STOMP'] as const) {
+  test(`large messages in ${protocol} stay unread while blocked ones fill their memory, and none is lost`, async (t) => {
+    const { node, broker, channel, open, setFree, count } = await setUp(t);
+    const [publishers, body] = [6, Buffer.alloc(1024 * KIB, 'x')];
+    Object.assign(broker.waitingMemory, { bytesMax: body.length / 2 });
+    await setFree(SHARED);
+    const held = () => [...broker.connections.all()].filter((it) => it.status().heldBy !== null).length;
+    for (let i = 1; i <= publishers; i++) {
+      if (protocol === 'STOMP') {
+        const stomp = await RawStompClient.connect(node.ports.stomp!);
+        t.after(() => stomp.destroy());
+        stomp.send('SEND', { destination: '/amq/queue/large' }, body.toString());
+      } else {
+        const publisher = await (await open()).createChannel();
+        if (protocol === 'AMQP') publisher.sendToQueue('large', body);
+        else publisher.sendToQueue('nowhere', body, { CC: 'large' });
+      }
+      await eventually(i, async () => held());
+    }
+    assert.ok(broker.waitingMemory.usedBytes + broker.clientMemory.bytes < 3 * body.length);
+    channel.sendToQueue('small', Buffer.alloc(40 * KIB), PERSISTENT);
+    channel.sendToQueue('nowhere', body);
+    await channel.waitForConfirms();
+    await setFree(PLENTY);
+    await eventually(BACKLOG_COUNT + publishers, () => count('large'));
+  });
+}
 
 test('a transaction waits as a whole', async (t) => {
   const { node, setFree, count } = await setUp(t);

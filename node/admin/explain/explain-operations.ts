@@ -101,10 +101,11 @@ export class ExplainOperations {
     }
     const permission = user === null ? null : permissionOf(view, user, vhostName, name);
     const survey = this.parts.objects.survey();
-    const [[numbers], consumers, alarms] = await Promise.all([
+    const [[numbers], consumers, alarms, waits] = await Promise.all([
       survey.queues([definition], numberColumns),
       survey.consumers([definition], consumerStateColumns),
       this.alarms(),
+      this.explainer.roomWaits(vhostName, name),
     ]);
     const effective = policies.namesOfQueue(definition);
     const rows = { numbers, consumers } as LeaderRows; // they have the columns that were asked for
@@ -118,7 +119,7 @@ export class ExplainOperations {
     });
     const tasks = explanation.findings.some(blamesConsumer) ? await this.parts.tasks({ skipsGauges: true }) : [];
     const findings = explanation.findings.map((found) => blameTask(found, definition, tasks, clock.wallMs()));
-    findings.push(...explainIneffective(ineffectiveSettings(definition, effective.definition, view)));
+    findings.push(...waits, ...explainIneffective(ineffectiveSettings(definition, effective.definition, view)));
     return nameApplications(explanationOf(explanation.subject, findings), this.parts.objects);
   }
 

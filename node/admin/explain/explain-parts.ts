@@ -1,6 +1,7 @@
 /** The parts of a node from which `explain` collects its facts. */
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { Clock } from '../../../proto/base/time/clock.ts';
+import type { PeerAlarms } from '../../broker/alarms/peer-alarms.ts';
 import type { ConnectionRegistry } from '../../broker/front-end/front-end.ts';
 import type { Topology } from '../../broker/topology/topology.ts';
 import type { FeatureOperations } from '../feature-operations.ts';
@@ -18,6 +19,7 @@ export interface ExplainParts {
   readonly view: MetadataView;
   readonly topology: Pick<Topology, 'vhosts' | 'exchangeTypes'>;
   readonly connections: ConnectionRegistry;
+  readonly peerAlarms: Pick<PeerAlarms, 'roomWaits'>;
   readonly rows: LocalRows;
   readonly policies: PolicyNames;
   /** Null: this node is alone. */

@@ -18,6 +18,7 @@ const STATES: States = {
   'memory-alarm': 'memory alarm',
   minority: 'minority',
   'no-consumers': 'no consumers',
+  'no-disk-room': 'blocked',
   'no-leader': 'down',
   'no-retention': 'no retention',
   'node-down': 'down',

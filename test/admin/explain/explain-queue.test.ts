@@ -465,3 +465,19 @@ test('the advice for waiting dead letters says whether only an operator can end 
     assert.match(advice, /warrenctl purge_queue -p \/ q$/);
   }
 });
+
+test('a quorum queue with too few replicas gets no advice that needs a commit', () => {
+  const rows = [
+    replica('rabbit@a', true, true),
+    replica('rabbit@b', true, false),
+    replica('rabbit@c', false, true),
+  ].map((row, place) => ({ ...row, isLeader: place === 0, isMarked: false, synced: null, lag: null }));
+  const queue = { ...healthy, type: 'quorum', consumers: [], numbers: { ...healthy.numbers!, ready: 5 } } as const;
+  const { findings } = explainQueue({
+    ...queue,
+    missingCopies: [tooFewCopies(queue, { rows }, { policy: null, definition: {} })],
+    alarms: [{ nodeName: 'rabbit@c', alarms: ['disk'] }],
+  });
+  assert.match(findings[0]!.sentence, /cannot confirm, deliver or purge/);
+  assert.doesNotMatch(findings.map(({ advice }) => advice).join(), /consumer|purge_queue/);
+});

@@ -3,6 +3,7 @@
  *
  *   {about: 'findings', vhosts}            -> a `Survey`
  *   {about: 'findings', vhosts, exchange}  -> the node's `ExchangeReport` of this exchange
+ *   {about: 'findings', vhost, queue}     -> the `Waits` of the node's publishers for this queue
  *
  * If a node does not answer, the findings say that it was not examined.
  */
@@ -18,6 +19,7 @@ import type { MemberStatus } from '../../peers/cluster-operations.ts';
 import { holdingsOf } from '../../peers/node-removal.ts';
 import type { Report } from '../../peers/peer-questions.ts';
 import type { TaskStatus } from '../../task-operations.ts';
+import { explainRoomWait } from '../explain-alarms.ts';
 import type { ExplainParts } from '../explain-parts.ts';
 import { blameTask, explainTask, isOfExchange } from '../explain-task.ts';
 import {
@@ -39,6 +41,8 @@ import { FindingGroups } from './finding-groups.ts';
 import { type ExchangeReport, reportExchange, runningIds, type Survey, surveyNode } from './local-survey.ts';
 
 type Keys = Pick<ExchangeReport, 'keys' | 'lackingNodes'>;
+/** Empty if the node has an older release. */
+type Waits = { readonly waits?: readonly Finding[] };
 
 export class ClusterExplainer {
   private readonly parts: ExplainParts;
@@ -107,7 +111,16 @@ export class ClusterExplainer {
     ]);
   }
 
-  async answer({ vhosts: asked, exchange: name }: Report): Promise<Survey | Keys> {
+  /** Returns a finding for each node whose publishers wait for room on a disk of the queue. */
+  async roomWaits(vhost: string, queue: string): Promise<Finding[]> {
+    return (await this.askAll<Waits>({ vhost, queue })).answers.flatMap(({ waits = [] }) => waits);
+  }
+
+  async answer({ vhosts: asked, exchange: name, vhost: vhostName, queue }: Report): Promise<Survey | Keys | Waits> {
+    if (typeof queue === 'string') {
+      const waits = this.parts.peerAlarms.roomWaits.filter((wait) => wait.vhost === vhostName && wait.name === queue);
+      return { waits: waits.map((wait) => explainRoomWait(wait, this.parts.nodeName)) };
+    }
     const vhosts = this.vhostsOf(Array.isArray(asked) ? asked : []);
     if (typeof name !== 'string') return surveyNode(this.parts, vhosts);
     const [vhost] = vhosts;
@@ -117,7 +130,7 @@ export class ClusterExplainer {
       : reportExchange(this.parts, vhost, exchange);
   }
 
-  private async askAll<T extends Survey | Keys>(
+  private async askAll<T extends Survey | Keys | Waits>(
     question: Report,
   ): Promise<{ answers: T[]; incomplete: Finding | null }> {
     const { nodeId, peers, view } = this.parts;

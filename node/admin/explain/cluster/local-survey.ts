@@ -11,6 +11,7 @@ import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
 import type { Vhost } from '../../../broker/topology/vhost.ts';
 import { fieldsOf } from '../../objects/cluster-survey.ts';
 import { isRunning } from '../../peers/cluster-operations.ts';
+import { explainRoomWait } from '../explain-alarms.ts';
 import type { ExplainParts } from '../explain-parts.ts';
 import type { Finding } from '../finding.ts';
 import { DeadLetterStores } from '../queue/dead-letter-stores.ts';
@@ -51,6 +52,11 @@ export async function surveyNode(parts: ExplainParts, vhosts: readonly Vhost[]):
   const exchanges: ExchangeReport[] = [];
   const running = runningIds(parts);
   let longestWaitMs = 0;
+  const vhostNames = new Set(vhosts.map(({ name }) => name));
+  for (const wait of parts.peerAlarms.roomWaits) {
+    const object = { kind: 'queue', vhost: wait.vhost, name: wait.name } as const;
+    if (vhostNames.has(wait.vhost)) groups.add(explainRoomWait(wait, parts.nodeName), object);
+  }
   for (const vhost of vhosts) {
     let stores: DeadLetterStores | null = null;
     for await (const batch of slices.batches([...vhost.queues.values()])) {

@@ -26,7 +26,8 @@ export function tooFewCopies(queue: Queue, { rows }: Pick<QueueReplicas, 'rows'>
     ...(mayBePair ? ['If the consumers get no messages, they wait for that node too.'] : []),
     `To confirm with fewer copies, which another failure may destroy: ${forcing(queue, rows, policies)}`,
   ];
-  const text = `Too few replicas are ${lack}: the queue takes messages but does not confirm them.`;
+  const effect = queue.type === 'quorum' ? 'cannot confirm, deliver or purge them' : 'does not confirm them';
+  const text = `Too few replicas are ${lack}: the queue takes messages but ${effect}.`;
   return problem('minority', text, rows.map(describeReplica), advice.join(' '));
 }
 

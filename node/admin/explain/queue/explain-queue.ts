@@ -23,17 +23,23 @@ export function explainQueue(queue: QueueState): Explanation {
   const { retention, missingCopies } = queue;
   // A new leader does not answer before it has enough replicas.
   const isWaiting = missingCopies.some(({ code }) => code === 'minority');
+  const isFrozen = isWaiting && queue.type === 'quorum';
   const findings = [
     definition(queue),
     queue.numbers === null && !isWaiting ? availability(queue) : null,
     ...missingCopies,
     confirmsWaiting(queue),
     ...(retention === undefined
-      ? [...explainWork(queue), ...explainConsumers(queue), ...explainLimits(queue), ...explainDrops(queue)]
+      ? [
+          ...explainWork(queue),
+          ...(isFrozen ? [] : explainConsumers(queue)),
+          ...explainLimits(queue),
+          ...explainDrops(queue),
+        ]
       : explainStream(queue, retention)),
     throttled(queue),
     ...replicas(queue),
-    explainAlarms(queue.alarms),
+    explainAlarms(queue.alarms, isFrozen),
     explainPermission(queue),
     retention === undefined ? totals(queue) : null,
     explainPolicies(queue.policies),
