@@ -14,11 +14,11 @@ import { ineffectiveSettings } from '../../broker/queue/settings/ineffective-set
 import type { Fields } from '../objects/cluster-survey.ts';
 import { differences, effect, note, problem, type Settings, warning } from './outcome.ts';
 import type { Effect, PreviewedObject } from './preview.ts';
-import { workEffects, workValues } from './work-effects.ts';
+import { scheduledOf, workEffects, workValues } from './work-effects.ts';
 
 export const CONTENT_COLUMNS = [
   ...['state', 'consumers', 'messages', 'messages_ready', 'messages_unacknowledged', 'messages_delayed'],
-  ...['messages_dlx', 'message_bytes_ready', 'message_bytes_delayed'],
+  ...['messages_dlx', 'message_bytes_ready', 'message_bytes_delayed', 'work'],
 ];
 
 const UNKNOWN = problem('unknown', 'The queue is down. It may lose messages when it returns.');
@@ -113,13 +113,17 @@ function lossOf(
     return { effects, dropped_messages: 0, expiring_messages: 0 };
   }
   const ready = Number(contents['messages_ready']);
-  const excess = ttlMs === 0 ? { count: ready, isEstimate: false } : hasNewLimit ? excessOf(settings, contents) : null;
-  const isRefusing = excess !== null && ttlMs !== 0 && settings.overflow !== 'drop-head';
+  const scheduled = scheduledOf(contents);
+  const droppable = count(ready + scheduled, scheduled > 0 ? 'ready or scheduled message' : 'ready message');
+  const isDropping = settings.overflow === 'drop-head';
+  let excess = hasNewLimit ? excessOf(settings, contents) : null;
+  if (ttlMs === 0 && !(isDropping && (excess?.count ?? 0) > ready)) excess = { count: ready, isEstimate: false };
+  const isRefusing = excess !== null && ttlMs !== 0 && !isDropping;
   const dropped = isRefusing ? 0 : (excess?.count ?? 0);
   if (isRefusing) {
-    effects.push(warning('refuses', `Is full with ${count(ready, 'ready message')}, and refuses new ones.`));
+    effects.push(warning('refuses', `Is full with ${droppable}, and refuses new ones.`));
   } else if (excess !== null && dropped > 0) {
-    const share = `${excess.isEstimate ? 'about ' : ''}${dropped} of ${count(ready, 'ready message')}`;
+    const share = `${excess.isEstimate ? 'about ' : ''}${dropped} of ${droppable}`;
     const exchange = settings.deadLetterExchange;
     const isKept = exchange !== null && hasExchange(exchange);
     const sentence = isKept ? `Dead-letters ${share} to exchange '${exchange}'.` : `Drops ${share}.`;
@@ -165,16 +169,21 @@ function lowered(before: number | null, after: number | null): number | null {
 }
 
 /**
- * Returns how many ready messages exceed the length limits, or null if the queue has room. The excess over a limit in
- * bytes is estimated from the average size, because the sizes may be on disk. Delayed messages count, but stay.
+ * Returns how many ready and scheduled messages exceed the length limits, or null if the queue has room. The excess over a
+ * limit in bytes is estimated from average sizes, because the sizes may be on disk. Retries count, but stay.
  */
 function excessOf(settings: QueueSettings, contents: Fields): { count: number; isEstimate: boolean } | null {
-  const ready = Number(contents['messages_ready']);
-  const bytes = Number(contents['message_bytes_ready']);
-  const excessCount = ready + Number(contents['messages_delayed']) - (settings.maxLength ?? Infinity);
-  const excessBytes = bytes + Number(contents['message_bytes_delayed']) - (settings.maxBytes ?? Infinity);
+  const [ready, delayed] = [Number(contents['messages_ready']), Number(contents['messages_delayed'])];
+  const [bytes, delayedBytes] = [Number(contents['message_bytes_ready']), Number(contents['message_bytes_delayed'])];
+  const excessCount = ready + delayed - (settings.maxLength ?? Infinity);
+  const excessBytes = bytes + delayedBytes - (settings.maxBytes ?? Infinity);
   if (excessCount < 0 && excessBytes < 0) return null;
   const isEstimate = excessBytes > 0;
-  const excess = Math.max(excessCount, isEstimate ? Math.ceil((excessBytes * ready) / Math.max(1, bytes)) : 0);
-  return { count: Math.min(excess, ready), isEstimate };
+  // Ready messages are dropped first.
+  const byBytes =
+    excessBytes <= bytes
+      ? (excessBytes * ready) / Math.max(1, bytes)
+      : ready + ((excessBytes - bytes) * delayed) / delayedBytes;
+  const excess = Math.max(excessCount, isEstimate ? Math.ceil(byBytes) : 0);
+  return { count: Math.min(excess, ready + scheduledOf(contents)), isEstimate };
 }

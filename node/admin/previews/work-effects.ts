@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { isObject } from '../../../proto/base/text/json.ts';
 import { count, duration } from '../../base/words.ts';
 import type { QueueSettings } from '../../broker/queue/settings/arguments.ts';
 import type { GroupSettings } from '../../broker/queue/settings/work-settings.ts';
@@ -34,6 +35,11 @@ export function workValues({ retry, groups, rate, maxUnacked }: QueueSettings): 
   };
 }
 
+/** Returns the part of `messages_delayed` that waits for its delivery time, and not for a retry. */
+export function scheduledOf({ work }: Fields): number {
+  return isObject(work) ? Number(work['scheduled'] ?? 0) : 0;
+}
+
 /** @param hasTarget dead letters of the queue reach an exchange */
 export function workEffects(
   { type }: QueueDefinition,
@@ -44,7 +50,8 @@ export function workEffects(
   const effects: Effect[] = [];
   const add = (...given: Parameters<typeof effect>): void => void effects.push(effect(...given));
   const isChanged = (key: keyof QueueSettings): boolean => !isDeepStrictEqual(before[key], after[key]);
-  const [ready, delayed] = [Number(contents['messages_ready']), Number(contents['messages_delayed'])];
+  const ready = Number(contents['messages_ready']);
+  const delayed = Number(contents['messages_delayed']) - scheduledOf(contents);
   const { retry, groups, rate, maxUnacked, deliveryLimit } = after;
   if (isChanged('retry') && retry !== null) {
     const range = duration(retry.minMs) + (retry.maxMs > retry.minMs ? ` to ${duration(retry.maxMs)}` : '');

@@ -57,6 +57,39 @@ test('a policy drops as many messages as its preview says', async (t) => {
   }
 });
 
+test('a length limit drops scheduled jobs and keeps retries, as the preview says', async (t) => {
+  const { api, channel } = await startWithChannel(t);
+  const retry = { 'delayed-retry-type': 'all', 'delayed-retry-min': 3_600_000 };
+  const later = () => ({ headers: { 'x-opt-delivery-time': Date.now() + 3_600_000 } });
+  // Each queue has 2 retries, 3 ready messages and 5 scheduled ones.
+  const cases = [
+    [{ ...retry, 'max-length': 4 }, 6, 'Drops 6 of 8 ready or scheduled messages.'],
+    [{ ...retry, 'max-length': 0 }, 8, 'Drops 8 of 8 ready or scheduled messages.'],
+    [{ ...retry, 'max-length-bytes': 4 }, 6, 'Drops about 6 of 8 ready or scheduled messages.'],
+    [{ ...retry, 'max-length': 4, 'message-ttl': 0 }, 6, 'Drops 6 of 8 ready or scheduled messages.'],
+    [{ 'max-length': 99 }, 0, 'Makes 2 delayed messages ready at once.'],
+  ] as const;
+  for (const [index, [definition, dropped, sentence]] of cases.entries()) {
+    const name = `q${index}`;
+    const [path, pattern] = [`policies/%2F/${name}`, `^${name}$`];
+    const counts = async () => {
+      const { messages, messages_delayed: delayed } = await api.ok('GET', `/api/queues/%2F/${name}`);
+      return { messages, delayed };
+    };
+    await api.ok('PUT', `/api/${path}`, { pattern, definition: retry });
+    await channel.assertQueue(name);
+    await fill(channel, name, numbers(5));
+    await fill(channel, name, numbers(5), later);
+    for (const _ of numbers(2)) await channel.get(name);
+    channel.nackAll();
+    await eventually({ messages: 10, delayed: 7 }, counts);
+    const result = await preview(api, path, { pattern, definition });
+    assert.deepEqual([result.dropped_messages, result.objects[0]?.effects[0]?.sentence], [dropped, sentence]);
+    await api.ok('PUT', `/api/${path}`, { pattern, definition });
+    await eventually(10 - dropped, async () => (await counts()).messages);
+  }
+});
+
 test('each sentence about messages comes true when the policy is applied', async (t) => {
   const { api, channel } = await startWithChannel(t);
   const lengthOf = async (name: string) =>
