@@ -27,6 +27,7 @@ export function peekedContent(message: Message, bodyBytesMax: number) {
   return {
     exchange: message.address.exchange,
     routingKey: message.address.routingKey,
+    ...(message.extraRoutingKeys.length > 0 && { extraRoutingKeys: message.extraRoutingKeys }),
     propertiesBase64: message.properties().toString('base64'),
     ...(message.sectionsBytes > 0 && { sectionsBase64: message.sections().toString('base64') }),
     bodyBytes: message.bodyBytes,

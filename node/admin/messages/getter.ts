@@ -7,6 +7,7 @@ import { Slices } from '../../base/slices.ts';
 import { SystemTimers } from '../../base/timers.ts';
 import { within } from '../../base/within.ts';
 import { notFound } from '../../broker/base/names.ts';
+import { preconditionFailed } from '../../broker/base/refusal.ts';
 import type { MemoryHolder } from '../../broker/front-end/client-memory.ts';
 import type { Session } from '../../broker/front-end/session.ts';
 import { FAILURE, type Queue, type QueueReplySink, SettleOutcome } from '../../broker/queue/queue.ts';
@@ -20,6 +21,12 @@ export const GET_COUNT_MAX = 10_000;
 export const GET_BYTES_MAX = 16 * 1024 * 1024;
 /** Time for the client to read the response. Then the messages are requeued. */
 const READING_MS_MAX = 120_000;
+
+/** @throws Refusal */
+export function checkGet({ definition: { type, name } }: Queue): void {
+  if (type === 'stream')
+    throw preconditionFailed(`basic.get not supported by stream queues: browse the messages of '${name}' instead`);
+}
 
 export class Getter implements TakenMessages {
   readonly messages: TakenMessage[] = [];

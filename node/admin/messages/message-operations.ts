@@ -84,6 +84,8 @@ export interface PeekedMessage {
   readonly offset?: number;
   readonly exchange: string;
   readonly routingKey: string;
+  /** The keys of CC and BCC, if there are any. Users do not get them, because BCC is hidden. */
+  readonly extraRoutingKeys?: readonly string[];
   readonly isRedelivered: boolean;
   readonly deliveryCount: number;
   /** Null unless the message waits for its retry. A stream omits both fields. */

@@ -23,7 +23,7 @@ import { type Actor, isAdministrator, sessionOf } from '../actor.ts';
 import type { ClusterSurvey } from '../objects/cluster-survey.ts';
 import type { Destruction, LeaderGuard } from '../objects/queue-operations.ts';
 import type { PeerQuestions, Report } from '../peers/peer-questions.ts';
-import { Getter } from './getter.ts';
+import { checkGet, Getter } from './getter.ts';
 import { type GroupRow, HEAD, type LeaderQuestion, LeaderReads, RUNNING } from './leader-reads.ts';
 import {
   JOB_CONDITIONS,
@@ -133,8 +133,7 @@ export class MessageService {
 
   private async getIn(session: Session, name: string, count: number): Promise<TakenMessages> {
     const queue = await whenDecided(() => session.queueForReading(name));
-    if (isStream(queue))
-      throw preconditionFailed(`basic.get not supported by stream queues: browse the messages of '${name}' instead`);
+    checkGet(queue);
     const { broker } = this.parts;
     const memory = requestMemory(broker.clientMemory, session.identity.vhost);
     const getter = new Getter(session, queue, broker.nextHolderId(), memory);

@@ -2,7 +2,7 @@
 
 import { plainTable } from '../../../proto/amqp091/plain-table.ts';
 import { Slices } from '../../base/slices.ts';
-import { count } from '../../base/words.ts';
+import { count, names } from '../../base/words.ts';
 import { notFound } from '../../broker/base/names.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import type { Actor } from '../actor.ts';
@@ -10,12 +10,12 @@ import { messageWith } from '../explain/explain-operations.ts';
 import { walkDeadLetter } from '../explain/route/dead-letter-walk.ts';
 import { storingSteps } from '../explain/route/route-walk.ts';
 import { propertiesOf } from '../messages/content.ts';
-import { GET_COUNT_MAX } from '../messages/getter.ts';
+import { checkGet, GET_COUNT_MAX } from '../messages/getter.ts';
 import { ALL_MESSAGES } from '../messages/message-operations.ts';
 import type { MessageService } from '../messages/message-service.ts';
 import { firstWithoutRoom, type Sized } from '../messages/target-room.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
-import { named, previewOf, problem, warning } from './outcome.ts';
+import { NAMES_MAX, named, previewOf, problem, warning } from './outcome.ts';
 import type { Preview } from './preview.ts';
 
 /** Delayed and blocked messages are passed over, but only for so many pages. */
@@ -30,30 +30,43 @@ export async function previewRejection(
   const request = { queue, selection: ALL_MESSAGES, from: null, offset: 0, count: GET_COUNT_MAX, bodyBytesMax: 0 };
   const slices = new Slices();
   const unrouted: string[] = [];
-  const byOnlyTarget = new Map<LiveQueue, Sized[]>();
+  const byTarget = new Map<LiveQueue, Sized[]>();
+  const isDown = new Map<LiveQueue, boolean>();
   let [examined, pages] = [0, 0];
   let cursor: string | null = null;
   const vhost = objects.parts.broker.topology.vhosts.get(actor.vhost);
-  const settings = objects.parts.finder.find(actor.vhost, queue)?.settings;
+  const source = objects.parts.finder.find(actor.vhost, queue);
+  // The source has room for its own dead letters, and those for a queue that is down wait.
+  const mayRefuse = (target: LiveQueue): boolean =>
+    target !== source &&
+    target.settings.overflow !== 'drop-head' &&
+    !isDown.getOrInsertComputed(target, () => target.status().state === 'down');
   do {
     const page = await messages.peek(actor, { ...request, cursor });
-    if (vhost === undefined || settings === undefined) throw notFound('queue', queue, actor.vhost);
+    if (vhost === undefined || source === null) throw notFound('queue', queue, actor.vhost);
+    checkGet(source);
     const ready = page.messages
       .filter(({ dueAtMs, isBlocked }) => !dueAtMs && !isBlocked)
       .slice(0, countMax - examined);
     for (const message of ready) {
-      const headers = plainTable(propertiesOf(message).headers ?? []);
-      const dead = walkDeadLetter(vhost, settings, { routingKey: message.routingKey, headers }, messageWith);
-      if (dead === null || dead.walk.queues.length + storingSteps(dead.walk).length === 0)
-        unrouted.push(dead?.routingKey ?? '');
-      const target = dead?.walk.queues.length === 1 ? vhost.queues.get(dead.walk.queues[0]!)?.queue : undefined;
-      if (target !== undefined) byOnlyTarget.getOrInsert(target, []).push({ message, queues: [target] });
+      const { routingKey, extraRoutingKeys: keys } = message;
+      const headers = { ...plainTable(propertiesOf(message).headers ?? []), ...(keys && { BCC: keys }) };
+      const dead = walkDeadLetter(vhost, source.settings, { routingKey, headers }, messageWith);
+      if (dead === null || storingSteps(dead.walk).length === 0) {
+        const letter = {
+          message,
+          queues: dead?.walk.queues.flatMap((name) => vhost.queues.get(name)?.queue ?? []) ?? [],
+        };
+        if (!dead?.walk.queues.length) unrouted.push(dead?.routingKey ?? '');
+        else if (letter.queues.every(mayRefuse))
+          for (const target of letter.queues) byTarget.getOrInsert(target, []).push(letter);
+      }
       await slices.pause();
     }
     examined += ready.length;
     cursor = page.next;
   } while (cursor !== null && examined < countMax && ++pages < PAGES_MAX);
-  const { deadLetterExchange: exchange, isDeadLetterKept } = settings;
+  const { deadLetterExchange: exchange, isDeadLetterKept, groups } = source.settings;
   const isKept = exchange !== null && isDeadLetterKept;
   const why =
     exchange === null
@@ -61,21 +74,38 @@ export async function previewRejection(
       : vhost.exchanges.has(exchange)
         ? `exchange '${exchange}' has no queue for ${named([...new Set(unrouted)], 'routing key')}`
         : `exchange '${exchange}' does not exist`;
-  const causes: [count: number, why: string][] = [[unrouted.length, why]];
-  for (const [target, letters] of byOnlyTarget) {
-    // The source has room for its own dead letters, and those for a queue that is down wait.
-    const mayRefuse = target.settings.overflow !== 'drop-head' && target.definition.name !== queue;
-    const full =
-      mayRefuse && target.status().state !== 'down' && (await firstWithoutRoom(letters, () => objects.survey()));
-    if (full) causes.push([letters.length - full.index, `queue '${full.queue}' is full`]);
-  }
-  const failed = causes.reduce((sum, [length]) => sum + length, 0);
+  const refused = await refusedLetters(byTarget, objects);
+  const full = [...new Set(refused.flatMap(({ queues }) => queues.map(({ definition }) => definition.name)))];
+  const causes = [
+    [unrouted.length, why],
+    [
+      refused.length,
+      full.length === 1 ? `queue '${full[0]}' is full` : `${full.length} queues are full: ${names(full, NAMES_MAX)}`,
+    ],
+  ] as const;
+  const failed = unrouted.length + refused.length;
   const [fate, code, verb] = isKept ? [warning, 'waits', 'wait'] : [problem, 'unroutable', 'be lost'];
-  const effects = causes.map(
-    ([length, why]) => length > 0 && fate(code, `${count(length, 'message')} will ${verb}, because ${why}.`),
-  );
-  const unchecked = pages === PAGES_MAX && problem('unknown', 'Further messages were not checked.');
-  const summary = `${examined - failed} of the next ${count(examined, 'message')} will reach a queue as dead letters.`;
-  const outcome = { summary, effects: [...effects, unchecked], dropped_messages: isKept ? 0 : failed };
-  return previewOf(outcome, { slices, survey: objects.survey() });
+  const [which, will] = groups === null ? ['next', 'will'] : ['first', 'would'];
+  const effects = [
+    ...causes.map(
+      ([length, why]) => length > 0 && fate(code, `${count(length, 'message')} ${will} ${verb}, because ${why}.`),
+    ),
+    groups !== null &&
+      examined > 0 &&
+      problem('unknown', 'The queue has groups, so it is unknown which messages a get takes.'),
+    pages === PAGES_MAX && problem('unknown', 'Further messages were not checked.'),
+  ];
+  const summary = `${examined - failed} of the ${which} ${count(examined, 'message')} ${will} reach a queue as dead letters.`;
+  return previewOf({ summary, effects, dropped_messages: isKept ? 0 : failed }, { slices, survey: objects.survey() });
+}
+
+/** Returns the dead letters for which none of their queues has room. */
+async function refusedLetters(byTarget: ReadonlyMap<LiveQueue, Sized[]>, objects: ObjectOperations): Promise<Sized[]> {
+  const refusals = new Map<Sized, number>();
+  for (const [target, letters] of byTarget) {
+    const copies = letters.map(({ message }) => ({ message, queues: [target] }));
+    const full = await firstWithoutRoom(copies, () => objects.survey());
+    for (const letter of letters.slice(full?.index ?? Infinity)) refusals.set(letter, (refusals.get(letter) ?? 0) + 1);
+  }
+  return [...refusals].flatMap(([letter, count]) => (count === letter.queues.length ? [letter] : []));
 }
