@@ -104,7 +104,7 @@ export const queueOperations: readonly CoreOperation[] = [
       if (kind !== 'queue' && kind !== 'exchange')
         throw new AdminRefusal('invalid', 'kind: expected queue or exchange');
       await changes({ user, vhost }).checkPermission('configure', kind, name);
-      return (await import('../explain/dependents.ts')).dependentsOfResource(objects, vhost, kind, name);
+      return (await import('../explain/dependents.ts')).dependentsOfResource(objects, { user, vhost }, kind, name);
     },
   }),
 ];

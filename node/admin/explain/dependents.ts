@@ -7,6 +7,7 @@ import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { compilePattern } from '../../../proto/base/patterns/pattern.ts';
 import { isObject } from '../../../proto/base/text/json.ts';
 import { Slices } from '../../base/slices.ts';
+import { type Actor, isAdministrator } from '../actor.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
 import type { Dependent } from './finding-types.ts';
 import { queuesAfter } from './queue/dead-letter-facts.ts';
@@ -66,21 +67,23 @@ export function policiesOfUpstream(view: MetadataView, vhost: string, name: stri
 
 export async function dependentsOfResource(
   { declared: view, parts }: ObjectOperations,
-  vhostName: string,
+  actor: Actor,
   kind: 'queue' | 'exchange',
   name: string,
 ): Promise<readonly Dependent[]> {
-  const vhost = parts.broker.topology.vhosts.get(vhostName);
+  const vhost = parts.broker.topology.vhosts.get(actor.vhost);
   if (vhost === undefined) return [];
   const found: Dependent[] = [];
   for (const { parameter, ...link } of linksOf(view)) {
+    const shown =
+      link.vhost === vhost.name || isAdministrator(actor.user) ? link : { ...link, vhost: null, name: null };
     for (const [side, role] of [
       ['src', 'source'],
       ['dest', 'destination'],
     ]) {
       const isHere = partsOf(parameter, `${side}-uri`, LOCAL_URI).some((path) => (path || '/') === vhost.name);
       if (isHere && fieldOf(parameter, `${side}-${kind}`) === name)
-        found.push({ ...link, effect: `has it as its ${role}` });
+        found.push({ ...shown, effect: `has it as its ${role}` });
     }
   }
   for (const { definition, alternateExchange } of kind === 'exchange' ? vhost.exchanges.values() : []) {

@@ -64,8 +64,9 @@ export type FixRequest = {
 /** An object that needs another one. */
 export type Dependent = {
   readonly kind: 'queue' | 'exchange' | 'shovel' | 'upstream';
-  readonly vhost: string;
-  readonly name: string;
+  /** Both are null if the object is in another virtual host, and the user is no administrator. */
+  readonly vhost: string | null;
+  readonly name: string | null;
   /** Continues a sentence that begins with this object. */
   readonly effect: string;
 };

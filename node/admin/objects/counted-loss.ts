@@ -22,7 +22,7 @@ const COLUMNS = [
 ];
 
 export interface Loss {
-  /** They include the internal queues in which exchanges store messages. */
+  /** They include the internal queues in which exchanges store messages. A named queue is the first. */
   readonly queues: readonly QueueDefinition[];
   /** One for each queue. */
   readonly rows: readonly Fields[];
@@ -37,11 +37,12 @@ export interface Loss {
 
 /** @throws UnmetCondition */
 export async function countLoss(view: MetadataView, survey: ClusterSurvey, step: Destruction): Promise<Loss> {
-  const queues = queuesOf(view, step).sort((a, b) => a.id - b.id);
+  const queues = queuesOf(view, step);
   const rows = await survey.queues(queues, COLUMNS);
-  const [all, unsettled] = [sumOf(rows, 'messages'), sumOf(rows, 'messages_unacknowledged')];
-  const [consumers, deadLetters] = [sumOf(rows, 'consumers'), sumOf(rows, 'messages_dlx')];
-  const counts = { ready: all - unsettled, unsettled, consumers, deadLetters };
+  const ofFirst = (column: string): number => sumOf(rows.slice(0, 1), column);
+  const unsettled = ofFirst('messages_unacknowledged');
+  const [consumers, deadLetters] = [ofFirst('consumers'), ofFirst('messages_dlx')];
+  const counts = { ready: ofFirst('messages') - unsettled, unsettled, consumers, deadLetters };
   const unmet = step.conditions && queues[0] && removalRefusal(queues[0], step.conditions, counts);
   if (unmet) throw unmet;
   const isPurge = step.type === 'purge-queue';
@@ -49,7 +50,7 @@ export async function countLoss(view: MetadataView, survey: ClusterSurvey, step:
   const leaders = queues.map(({ id, epoch, leader }) => [id, epoch, view.get('nodes', leader)?.incarnation]);
   const mark = hash('sha256', JSON.stringify([arrivedCount, leaders])).slice(0, 16);
   const unknownCount = rows.filter((row) => row['state'] === 'down' || row['total_published'] === null).length;
-  const count = isPurge ? counts.ready + deadLetters : all;
+  const count = isPurge ? counts.ready + deadLetters : sumOf(rows, 'messages');
   return { queues, rows, count, unknownCount, arrivedCount, mark };
 }
 
@@ -61,10 +62,35 @@ export function guardProblem(count: number, countMax: number | null, hasNewer: b
     : null;
 }
 
-function queuesOf(view: MetadataView, { type, vhost, name }: Destruction): QueueDefinition[] {
-  if (type === 'purge-queue' || type === 'delete-queue') return [view.get('queues', rowKey(vhost, name)) ?? []].flat();
-  const stores = [...view.rows('queues')].filter((queue) => queue.vhost === vhost && queue.exchange !== undefined);
-  return type === 'delete-vhost'
-    ? [...view.queuesOf(vhost), ...stores]
-    : stores.filter(({ exchange }) => exchange === name);
+/** Returns the named queue, if there is one, and then the others in the order of their ids. */
+function queuesOf(view: MetadataView, step: Destruction): QueueDefinition[] {
+  const { type, vhost, name } = step;
+  const byId = (a: QueueDefinition, b: QueueDefinition): number => a.id - b.id;
+  const stores = () => [...view.rows('queues')].filter((it) => it.vhost === vhost && it.exchange !== undefined);
+  if (type === 'delete-vhost') return [...view.queuesOf(vhost), ...stores()].sort(byId);
+  const own = type === 'delete-exchange' ? [] : [view.get('queues', rowKey(vhost, name)) ?? []].flat();
+  const ending = type === 'purge-queue' ? null : endingExchanges(view, step);
+  if (!ending?.size) return own;
+  return own.concat(
+    stores()
+      .filter(({ exchange }) => ending.has(exchange!))
+      .sort(byId),
+  );
+}
+
+/** Returns the exchanges that a deletion removes. As in `removeExchange`, an auto-delete one ends with its last binding. */
+function endingExchanges(view: MetadataView, { type, vhost, name }: Destruction): ReadonlySet<string> {
+  const ending = new Set(type === 'delete-exchange' ? [name] : []);
+  const bindingsLeft = new Map<string, number>();
+  const unbind = (kind: 'queue' | 'exchange', destination: string): void => {
+    for (const { source } of view.bindingsTo(vhost, kind, destination)) {
+      if (!view.get('exchanges', rowKey(vhost, source))?.isAutoDelete) continue;
+      const left = (bindingsLeft.get(source) ?? [...view.bindingsFrom(vhost, source)].length) - 1;
+      bindingsLeft.set(source, left);
+      if (left === 0) ending.add(source);
+    }
+  };
+  if (type === 'delete-queue') unbind('queue', name);
+  for (const exchange of ending) unbind('exchange', exchange); // it also visits those that it adds
+  return ending;
 }

@@ -22,6 +22,7 @@ import type { OperationCall } from '../../plugin-api/operation.ts';
 import { type Actor, type LossGuard, sessionOf } from '../actor.ts';
 import { propose } from '../metadata-proposer.ts';
 import { isRunning } from '../peers/cluster-operations.ts';
+import { sumOf } from './cluster-survey.ts';
 import type { ObjectOperations } from './object-operations.ts';
 import type { Destruction, QueueOperations } from './queue-operations.ts';
 
@@ -140,10 +141,12 @@ export class ObjectChanges {
   private async destroy(step: Destruction, guard: LossGuard): Promise<number | null> {
     const loss = await this.objects.checkLoss(step, guard);
     if (loss === null) return this.last.queues.destroy(step, null);
-    // The leader checks again, in the step that destroys the messages.
+    // The leader checks again, in the step that destroys the messages. It knows nothing of the exchanges that end with it.
     const { id: queueId = -1, epoch = -1 } = loss.queues[0] ?? {};
-    const arrivedCount = guard.until === null ? null : loss.arrivedCount;
-    return this.last.queues.destroy(step, { queueId, epoch, countMax: guard.countMax ?? loss.count, arrivedCount });
+    const stores = loss.rows.slice(1);
+    const arrivedCount = guard.until === null ? null : loss.arrivedCount - sumOf(stores, 'total_published');
+    const countMax = (guard.countMax ?? loss.count) - sumOf(stores, 'messages');
+    return this.last.queues.destroy(step, { queueId, epoch, countMax, arrivedCount });
   }
 
   /** An operator also finds the exclusive queues of clients. @param missing the text of rabbitmqctl */

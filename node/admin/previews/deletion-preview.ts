@@ -14,7 +14,7 @@ import {
 } from '../explain/dependents.ts';
 import type { Dependent } from '../explain/finding-types.ts';
 import { type Fields, sumOf } from '../objects/cluster-survey.ts';
-import { countLoss } from '../objects/counted-loss.ts';
+import { countLoss, type Loss } from '../objects/counted-loss.ts';
 import { queuesEndingWith } from '../objects/ended-clients.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
 import type { Destruction } from '../objects/queue-operations.ts';
@@ -42,10 +42,13 @@ export async function queueLoss(step: Destruction, context: DeletionContext): Pr
       held > 0 && note('kept', `${count(held, 'unacknowledged message')} will remain.`),
     ]);
   }
-  const consumers = sumOf(loss.rows, 'consumers');
+  const consumers = sumOf(loss.rows.slice(0, 1), 'consumers');
   return outcomeOf(`${messages} and all bindings will be lost.`, [
+    endingStores(loss, null),
     consumers > 0 && warning('cancelled', `${count(consumers, 'consumer')} will be cancelled.`),
-    ...listed(await dependentsOfResource(context.objects, step.vhost, 'queue', step.name)),
+    ...listed(
+      await dependentsOfResource(context.objects, { user: context.user, vhost: step.vhost }, 'queue', step.name),
+    ),
   ]);
 }
 
@@ -53,11 +56,25 @@ export async function exchangeLoss(step: Destruction, context: DeletionContext):
   const { loss, messages, outcomeOf } = await counted(step, context);
   const [{ before }, { vhost, name }] = [context, step];
   const bindings = new Set([...before.bindingsFrom(vhost, name), ...before.bindingsTo(vhost, 'exchange', name)]);
-  const stored = loss.queues.length === 0 ? '' : `${messages} that it stores and `;
+  const isOwn = loss.queues.every(({ exchange }) => exchange === name);
+  const stored = loss.queues.length === 0 ? '' : `${messages}${isOwn ? ' that it stores' : ''} and `;
   return outcomeOf(`${stored}${count(bindings.size, 'binding')} will be deleted with it.`, [
+    endingStores(loss, name),
     note('publishers', 'Queues keep their messages. Clients that publish to it will get an error.'),
-    ...listed(await dependentsOfResource(context.objects, vhost, 'exchange', name)),
+    ...listed(await dependentsOfResource(context.objects, { user: context.user, vhost }, 'exchange', name)),
   ]);
+}
+
+/** Describes the messages of the auto-delete exchanges that lose their last binding. */
+function endingStores({ queues, rows }: Loss, deletedExchange: string | null): Effect | false {
+  const isLost = (_: unknown, i: number): boolean =>
+    (queues[i]!.exchange ?? deletedExchange) !== deletedExchange && rows[i]!['messages'] !== 0;
+  const exchanges = [...new Set(queues.filter(isLost).map(({ exchange }) => exchange!))];
+  const messages = count(sumOf(rows.filter(isLost), 'messages'), 'message');
+  return (
+    exchanges.length > 0 &&
+    problem('stored', `This includes ${messages} in ${named(exchanges, 'auto-delete exchange')}.`)
+  );
 }
 
 export async function vhostLoss(vhost: string, context: DeletionContext): Promise<Outcome> {
@@ -160,7 +177,11 @@ async function counted(step: Destruction, { before, survey }: Comparison) {
 }
 
 function listed(dependents: readonly Dependent[]): Outcome['effects'] {
-  const sentences = dependents.map((it) => `The ${it.kind} '${it.name}' in vhost '${it.vhost}' ${it.effect}.`);
+  const sentences = dependents.map(({ kind, name, vhost, effect }) =>
+    name === null
+      ? `A ${kind} of another virtual host ${effect}.`
+      : `The ${kind} '${name}' in vhost '${vhost}' ${effect}.`,
+  );
   return shortened(sentences.map((sentence) => warning('dependent', sentence)));
 }
 

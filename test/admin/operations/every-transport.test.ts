@@ -378,6 +378,45 @@ test('a cancellation of delayed messages is counted first, and leaves the later 
   }
 });
 
+test('a deletion counts the messages of the auto-delete exchanges that end with it', async () => {
+  for (const [path, own] of [
+    ['queues/V/q', 5],
+    ['exchanges/V/between', 0],
+  ] as const) {
+    const scene = await newScene();
+    const { channel } = scene;
+    const target = named(path, scene);
+    await channel.assertExchange('between', 'fanout', { autoDelete: true });
+    await channel.bindQueue('q', 'between', '');
+    const send = async (exchange: string): Promise<void> => {
+      channel.publish(exchange, '', Buffer.from('job'), { headers: { 'x-delay': HOUR_MS } });
+      await channel.waitForConfirms();
+    };
+    for (const name of ['ending', 'used']) {
+      const values = { autoDelete: true, arguments: { 'x-delayed-type': 'fanout' } };
+      await channel.assertExchange(name, 'x-delayed-message', values);
+      await channel.bindExchange('between', name, '');
+      await send(name);
+    }
+    await channel.bindExchange('amq.fanout', 'used', '');
+    const preview = (): Promise<Preview> => api.ok('GET', `/api/preview/${target}?delete=true`);
+    const outdated = await preview();
+    assert.equal(outdated.dropped_messages, own + 1);
+    assert.match(summaryLines(outdated).join('\n'), /1 message in 1 auto-delete exchange: 'ending'/);
+    await send('ending');
+    const { until } = await preview();
+    for (const [guard, status] of [
+      [`until=${outdated.until}`, 412],
+      [`max-messages=${own + 1}`, 412],
+      [`until=${until}&max-messages=${own + 2}`, 204],
+    ] as const) {
+      assert.equal((await api.request('DELETE', `/api/${target}?${guard}`)).status, status, guard);
+    }
+    const statusOf = async (name: string) => (await api.request('GET', `/api/exchanges/${scene.v}/${name}`)).status;
+    await eventually([404, 200], () => Promise.all(['ending', 'used'].map(statusOf)));
+  }
+});
+
 test('the deletion of a vhost counts the messages that wait for its shovel in another one', async () => {
   const [source, owner] = [await newScene(), await newScene()];
   await source.channel.assertExchange('x', 'fanout');
@@ -397,14 +436,19 @@ test('the preview of a rejection counts the dead letters that find no queue or n
     [{ deadLetterExchange: 'amq.direct' }, /^1 of the next 3 .*2 messages will be lost.*routing keys: 'b', 'c'\.$/s, 2],
     [{ deadLetterExchange: 'amq.direct', deadLetterRoutingKey: 'a' }, /^3 of the next 3 [^\n]*$/, 0],
     [{ deadLetterExchange: '', deadLetterRoutingKey: 'small' }, /^1 of .*2 messages will be lost.*'small' is full/s, 2],
+    [{ deadLetterExchange: 'amq.match' }, /^1 of .*2 messages will be lost.*2 queues are full: /s, 2],
+    [{ deadLetterExchange: 'amq.topic' }, /^3 of the next 3 [^\n]*$/, 0],
   ] as const) {
     const scene = await newScene();
     const { v, channel } = scene;
     await channel.assertQueue('jobs', values);
     await channel.assertQueue('small', { maxLength: 1, overflow: 'reject-publish' });
+    await channel.assertQueue('full', { maxLength: 0, overflow: 'reject-publish' });
+    for (const name of ['small', 'full']) await channel.bindQueue(name, 'amq.match', '');
+    for (const name of ['q', 'full']) await channel.bindQueue(name, 'amq.topic', 'blind');
     await channel.bindQueue('jobs', 'amq.fanout', '');
     await channel.bindQueue('q', 'amq.direct', 'a');
-    for (const key of 'abcd') channel.publish('amq.fanout', key, Buffer.from(key));
+    for (const key of 'abcd') channel.publish('amq.fanout', key, Buffer.from(key), { BCC: ['blind'] });
     await channel.waitForConfirms();
     const preview: Preview = await api.ok('GET', `/api/preview/queues/${v}/jobs/reject?count=3`);
     assert.match(summaryLines(preview).join('\n'), says);
@@ -412,4 +456,17 @@ test('the preview of a rejection counts the dead letters that find no queue or n
     await api.ok('POST', `/api/queues/${v}/jobs/get`, { count: 3, ackmode: 'reject_requeue_false', encoding: 'auto' });
     await eventually(9 - lost, async () => (await totalsOf(scene)).messages);
   }
+});
+
+test('the preview of a rejection refuses a stream, and does not know the order of groups', async () => {
+  const { v, channel } = await newScene();
+  await channel.assertQueue('stream', { arguments: { 'x-queue-type': 'stream' } });
+  const get = { count: 1, ackmode: 'reject_requeue_false', encoding: 'auto' };
+  const { status, json } = await api.request('GET', `/api/preview/queues/${v}/stream/reject`);
+  assert.deepEqual([status, json], [400, (await api.request('POST', `/api/queues/${v}/stream/get`, get)).json]);
+  const values = { deadLetterExchange: '', deadLetterRoutingKey: 'q' };
+  await channel.assertQueue('jobs', { ...values, arguments: { 'x-message-group-by': 'routing-key' } });
+  await fill(channel, 'jobs', numbers(2));
+  const preview: Preview = await api.ok('GET', `/api/preview/queues/${v}/jobs/reject?count=2`);
+  assert.match(summaryLines(preview).join('\n'), /^2 of the first 2 messages would .*\nproblem: .*is unknown/);
 });

@@ -84,6 +84,20 @@ test('the dependents of a queue, an exchange and a user are named, and a policym
   );
 });
 
+test('only an administrator learns the name of a dependent shovel in another vhost', async (t) => {
+  const { api, channel } = await startWithChannel(t, { plugins });
+  await channel.assertQueue('in');
+  await api.ok('PUT', '/api/vhosts/secret', {});
+  await api.ok('PUT', '/api/parameters/shovel/secret/export', { value: SHOVEL });
+  const tenant = await userWithTag(api, 'management');
+  for (const path of ['operations/list_dependents/%2F?kind=queue&name=in', 'preview/queues/%2F/in?delete=true']) {
+    assert.match((await api.request('GET', `/api/${path}`)).text, /secret.*export|export.*secret/);
+    const { text } = await tenant.request('GET', `/api/${path}`);
+    assert.match(text, /shovel.*has it as its source/);
+    assert.doesNotMatch(text, /secret|export/);
+  }
+});
+
 test('a connection is explained by the name that its application gave it', async (t) => {
   const { api, amqpUrl } = await startApiNode(t);
   for (const [status, text] of [
