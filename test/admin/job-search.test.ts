@@ -136,3 +136,18 @@ test('the jobs that could start now respect every limit, and an import does not 
   await api.ok('PUT', `${QUEUE}/pause`);
   await eventually(0, () => metric('messages_startable'));
 });
+
+test('a queue without consumers does not stand still while all its jobs are in a paused group', async (context) => {
+  const { api, node, send, control } = await start(context, { 'message-group-by': 'group-id' });
+  const isAbove0 = async (name: string) => (await scrape(node, '/metrics/per-object')).sum(`warren_queue_${name}`)! > 0;
+  const isStill = () => isAbove0('standstill_seconds');
+  await control('pause_message_group q acme');
+  await send('acme', 3);
+  await eventually(true, () => isAbove0('oldest_message_age_seconds'));
+  assert.equal(await isStill(), false);
+  assert.doesNotMatch((await control('explain queue q')).out, /Start the application/);
+  assert.notEqual((await api.ok('GET', QUEUE)).condition, 'no consumers');
+  await control('resume_message_group q acme');
+  await eventually(true, isStill);
+  assert.match((await control('explain queue q')).out, /Start the application/);
+});

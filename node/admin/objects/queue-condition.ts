@@ -40,7 +40,7 @@ export function conditionOf(row: QueueRow): State | null {
     if (heldUpMs(queue, status) >= SLOW_MS) return 'stuck';
     if (used >= NEARLY_FULL) return 'nearly full';
     if (status.work?.heldBy === 'set-aside') return 'held back';
-    if (status.consumers === 0 && queue !== null && needsConsumers(queue)) return 'no consumers';
+    if (status.consumers === 0 && queue !== null && needsConsumers(queue) && !isAllHeld(status)) return 'no consumers';
   }
   if (definition.isPaused) return 'paused';
   if (status.state === 'flow') return 'flow';
@@ -77,7 +77,13 @@ export function acknowledged({ ack, deliverNoAck, getNoAck }: QueueCounters): nu
 
 /** Counts the messages that a further consumer would get at once. */
 export function deliverableOf(status: Pick<QueueStatus, 'ready' | 'work'> | null): number {
-  return status === null || status.work?.heldBy ? 0 : status.ready - (status.work?.blocked ?? 0);
+  if (status === null || status.work?.heldBy) return 0;
+  return Math.max(0, status.ready - (status.work?.queued ?? status.work?.blocked ?? 0));
+}
+
+/** Returns whether messages are ready, but a pause or a limit keeps all of them from a further consumer. */
+export function isAllHeld(status: Pick<QueueStatus, 'ready' | 'work'> | null): boolean {
+  return status !== null && status.ready > 0 && deliverableOf(status) === 0;
 }
 
 /** A queue at its limit of unacknowledged messages is held up on purpose. */

@@ -5,7 +5,7 @@
 import { isSubscriptionQueue } from '../../../../cluster/metadata/subscription-queue.ts';
 import { count, duration, names } from '../../../base/words.ts';
 import { REMOTE_GET } from '../../../broker/base/loans.ts';
-import { deliverableOf, QUICK_MS, SLOW_MS, shortestStallMs } from '../../objects/queue-condition.ts';
+import { deliverableOf, isAllHeld, QUICK_MS, SLOW_MS, shortestStallMs } from '../../objects/queue-condition.ts';
 import { unaffectedConsumers } from '../../vhosts/work-warnings.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 import { closeConnection } from '../fixes.ts';
@@ -102,6 +102,7 @@ function noConsumers(queue: QueueState): Finding | null {
   if (settings.messageTtlMs !== null && settings.deadLetterExchange !== null && numbers?.totals?.acknowledged === 0) {
     return note('delayed', text, [], 'This is normal for a queue that delays messages. Otherwise, start a consumer.');
   }
+  if (isAllHeld(numbers)) return note('no-consumers', text, ['a paused group or a limit holds all of them']);
   // Consumers are absent for a moment whenever their application restarts.
   const finding = (numbers?.oldestReadyMs ?? SLOW_MS) < SLOW_MS ? warning : problem;
   return finding('no-consumers', text, [], START_CONSUMER);
@@ -243,7 +244,7 @@ function singleActive({ settings, consumers }: QueueState, active: readonly Cons
 function delivering({ numbers }: QueueState, active: readonly ConsumerState[]): Finding | null {
   const free = active.filter(canTake);
   if (free.length === 0 || numbers === null || numbers.slowReaders?.length) return null;
-  if (numbers.ready > 0 && deliverableOf(numbers) === 0) return null; // `explainWork` gives the reason
+  if (isAllHeld(numbers)) return null; // `explainWork` gives the reason
   const text = `${count(free.length, 'consumer')} can take messages; ${numbers.ready} ${numbers.ready === 1 ? 'is' : 'are'} ready.`;
   return note('delivering', text);
 }
