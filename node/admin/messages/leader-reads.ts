@@ -58,6 +58,8 @@ export interface ScanQuestion {
   readonly bodyBytesMax: number;
   /** True to get the body of an AMQP 1.0 message without its encoding. A transfer needs the message as it is stored. */
   readonly isJoined?: boolean;
+  /** Asks for `unseen`. With `queue`, it also has the messages that `waitingCount` leaves out. */
+  readonly unseenIn?: 'slice' | 'queue' | null;
 }
 
 export interface ScanAnswer {
@@ -67,6 +69,8 @@ export interface ScanAnswer {
   readonly until: number;
   /** All ready and delayed messages, when the scan began. */
   readonly waitingCount: number;
+  /** The positions of the messages that may be selected, but which the scan has passed because they were not ready. */
+  readonly unseen?: readonly number[];
   readonly next: Place | null;
 }
 
@@ -171,16 +175,26 @@ export class LeaderReads {
 }
 
 async function scan(queue: LocalQueue, question: ScanQuestion): Promise<ScanAnswer | null> {
-  const { selection, skipCount, countMax } = question;
+  const { selection, skipCount, countMax, unseenIn } = question;
   const { contents } = queue;
+  const uncounted = unseenIn === 'queue' ? heldMessages(queue) : [];
   const until = question.until ?? contents.nextPosition;
   const waitingCount = contents.waitingCount + (contents.readyAfterCommit?.count ?? 0);
   const ids = selection.ids === null ? null : new Set(selection.ids);
   const places = selection.ids?.map(placeOf).sort(orderOf(queue)) ?? null;
   const from = firstFrom(queue, places, question.from);
   const count = hasFilter(selection) ? SLICE_COUNT_MAX : Math.min(SLICE_COUNT_MAX, skipCount + countMax);
-  const slice = from === null ? { messages: [], next: null } : await browse(queue, { from, until, countMax: count });
-  if (slice === null) return null;
+  let absent = [] as QueuedMessage[] | null;
+  const onRead = (): void => {
+    const uncommitted = unseenIn === 'slice' ? (contents.readyAfterCommit?.values() ?? []) : [];
+    if (unseenIn) absent = heldMessages(queue)?.concat(uncommitted) ?? null;
+    for (const { message } of absent ?? []) message?.retain(); // it is read after it may have been settled
+  };
+  const slice =
+    from === null
+      ? { messages: [], next: null }
+      : await browse(queue, { from, until, countMax: count }, () => false, onRead);
+  if (slice === null || uncounted === null || absent === null) return null;
   const messages: PeekedMessage[] = [];
   const turn = new Slices();
   let { next } = slice;
@@ -201,7 +215,23 @@ async function scan(queue: LocalQueue, question: ScanQuestion): Promise<ScanAnsw
     if (skippedCount < skipCount) skippedCount++;
     else messages.push(peeked(queue, browsed, question));
   }
-  return { messages, examinedCount, skippedCount, until, waitingCount, next: firstFrom(queue, places, next) };
+  next = firstFrom(queue, places, next);
+  const compare = orderOf(queue);
+  const unseen = uncounted.map(({ position }) => position);
+  for (const item of absent) {
+    const isPassed = compare(item, question.from) >= 0 && (next === null || compare(item, next) < 0);
+    if (!isPassed || item.position >= until || ids?.has(idOf(item)) === false) continue;
+    await turn.pause();
+    const message = hasFilter(selection) ? item.message : null; // one that is only on disk may match
+    if (message === null || (await matchesFilter(message, selection, contents.groups?.table.key)))
+      unseen.push(item.position);
+  }
+  return { messages, examinedCount, skippedCount, until, waitingCount, next, unseen };
+}
+
+/** Returns the unacknowledged messages, or null during the few turns in which those of a closed channel return. */
+function heldMessages({ unsettled, released }: LocalQueue): QueuedMessage[] | null {
+  return released.isRequeuing ? null : Array.from(unsettled.all()).flatMap(({ items }) => [...items.values()]);
 }
 
 /** The backlog has no part in the time that this takes. */
@@ -396,8 +426,15 @@ function browse(
   queue: LocalQueue,
   range: Pick<BrowseRequest, 'from' | 'until' | 'countMax' | 'isLanesOnly'>,
   shouldRemove: BrowseRequest['shouldRemove'] = () => false,
+  onRead = (): void => {},
 ): Promise<Slice | null> {
-  return within(ANSWER_MS, new Promise<Slice | null>((done) => queue.browse({ ...range, shouldRemove, done })));
+  const { promise, resolve } = Promise.withResolvers<Slice | null>();
+  const done = (slice: Slice | null): void => {
+    onRead(); // before the queue changes again
+    resolve(slice);
+  };
+  queue.browse({ ...range, shouldRemove, done });
+  return within(ANSWER_MS, promise);
 }
 
 function peeked(

@@ -19,7 +19,7 @@ import { CHUNK_BYTES, HEAD, type ScanAnswer, SLICE_COUNT_MAX } from './leader-re
 import type { PeekedMessage, TransferRequest } from './message-operations.ts';
 import { isEverything, placeOf } from './selection.ts';
 import type { SourceQueue } from './source-queue.ts';
-import { type Mark, markText, parseMark, type Ranges } from './transfer-mark.ts';
+import { type Mark, markText, parseMark, type Ranges, withPositions } from './transfer-mark.ts';
 import type { TransferStatus } from './transfer-status.ts';
 import type { Copy, TransferTarget } from './transfer-target.ts';
 import { ANSWER_MS, RETRY_MS, unavailable } from './waiting.ts';
@@ -78,8 +78,8 @@ export class Transfer {
     const totalMax = this.request.countMax ?? Number.POSITIVE_INFINITY;
     const rate = (isDryRun ? null : this.request.ratePerSecond) ?? Number.POSITIVE_INFINITY;
     const bodyBytesMax = isDryRun || this.target === null ? 0 : CHUNK_BYTES;
-    const question = { type: 'scan', selection, skipCount: 0, bodyBytesMax } as const;
     const countsAll = isDryRun && this.target === null && this.mark === null && isEverything(selection);
+    const question = { type: 'scan', selection, skipCount: 0, bodyBytesMax } as const;
     const counted: Ranges = new Map();
     let nextBatchMs = 0;
     for (let from: Place | null = HEAD; from !== null && status.matched < totalMax;) {
@@ -87,10 +87,18 @@ export class Transfer {
       if (this.isCancelled) return 'cancelled';
       const startMs = performance.now();
       const countMax = Math.min(SLICE_COUNT_MAX, totalMax - status.matched, Math.ceil(rate / BATCHES_PER_SECOND));
-      const answer: ScanAnswer = await this.source.ask({ ...question, from, until: this.mark?.end ?? null, countMax });
-      this.mark ??= { end: answer.until, ranges: null };
+      const unseenIn = isDryRun ? (countsAll && this.mark === null ? 'queue' : 'slice') : null;
+      const answer: ScanAnswer = await this.source.ask({
+        ...question,
+        from,
+        until: this.mark?.end ?? null,
+        countMax,
+        unseenIn,
+      });
+      this.mark ??= { end: answer.until, ranges: null, unseen: [] };
+      if (answer.unseen?.length) this.mark = { ...this.mark, unseen: withPositions(this.mark.unseen, answer.unseen) };
       status.until = markText(this.source.definition, this.mark);
-      if (countsAll && answer.waitingCount <= totalMax && status.examined === 0) {
+      if (unseenIn === 'queue' && answer.waitingCount <= totalMax) {
         status.matched = answer.waitingCount;
         return 'finished';
       }
@@ -112,6 +120,7 @@ export class Transfer {
     const ranges = this.mark?.ranges ?? null;
     const [first, last] = ranges === null ? [0, Infinity] : (ranges.get(lane) ?? [0, -1]);
     if (position < first || position > last) return false;
+    if (this.mark?.unseen.some(([from, to]) => position >= from && position <= to)) return false;
     counted.set(lane, [counted.get(lane)?.[0] ?? position, position]);
     return true;
   }

@@ -94,6 +94,23 @@ export async function testPromises(context: TestContext, { api, otherApi, channe
     assert.deepEqual(await early('first'), ['0', '3', '4', '5', '6', '7']);
   });
 
+  await context.test('a deletion leaves the deliveries that its dry run has not counted, and only these', async () => {
+    for (const [index, selection] of [{ filter: { body: 'job' } }, { count: 1000 }, { count: 2 }].entries()) {
+      const queue = `returned${index}`;
+      await declare(queue, 0);
+      await fill(channel, queue, ['job 0', 'job 1', 'job 2', 'job 3']);
+      const held: GetMessage[] = [];
+      for (const _ of numbers(4)) held.push((await channel.get(queue)) as GetMessage);
+      for (const at of [0, 2]) channel.nack(held[at]!);
+      await eventually(2, async () => (await early(queue)).length);
+      const { matched, until } = await transfer(api, 'delete', queue, { ...selection, dry_run: true });
+      for (const at of [1, 3]) channel.nack(held[at]!);
+      await eventually(4, async () => (await early(queue)).length);
+      const { removed } = await transfer(api, 'delete', queue, { ...selection, until });
+      assert.deepEqual([matched, removed, await early(queue)], [2, 2, ['job 1', 'job 3']]);
+    }
+  });
+
   await context.test('a purge does not take the deliveries that its preview has spared', async () => {
     const path = 'queues/%2F/spared/contents';
     await declare('spared', 2);
