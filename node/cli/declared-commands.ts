@@ -46,7 +46,8 @@ export function commandOf(operation: Description & Partial<CoreOperation>): CliC
     const texts = fields.flatMap((field) => {
       const own = isArgument(field) ? args[positional.indexOf(field)] : options.own[optionOf(field)];
       const text = field.type === 'vhost' ? options.vhost : own;
-      if (text === '' && (field.type === 'integer' || field.type === 'number')) return []; // an unset variable of a script
+      // An unset variable of a script stands for the default. A number without a default may be a guard.
+      if (text === '' && typeof field.default === 'number') return [];
       return typeof text === 'string' || text === true ? [[field.name, String(text)] as const] : [];
     });
     try {

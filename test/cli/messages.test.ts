@@ -26,6 +26,8 @@ test('warrenctl peeks across pages, copies and deletes, and reports mistakes and
     ['copy_messages q --to-queue to --count 1 --request-id r', true, /finished\t1\t0\t1\t0/],
     ['copy_messages q --to-queue to --count 1 --request-id r', true, /finished\t1\t0\t1\t0/],
     ['purge_queue q --max-messages 0', false, /at most 0 messages, found 1199/],
+    ['purge_queue q --max-messages ', false, /argument validation.*expected a whole number/],
+    ['delete_messages q --count 1 --until ', false, /expected the value of a dry run/],
     ['delete_queue q --max-messages 1198', false, /at most 1198 messages, found 1199/],
     ['delete_messages q', false, /purge the queue/],
     ['move_messages q --to-origin', true, /finished\t1199\t1199\t0\t0/],

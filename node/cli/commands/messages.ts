@@ -151,6 +151,7 @@ function transferRequest(action: TransferAction, [queue]: readonly string[], opt
   if (action !== 'delete' && (targetCount !== 1 || (toRoutingKey !== undefined && toExchange === undefined))) {
     throw new UsageMistake(`expected one target: ${TARGET_USAGE}`);
   }
+  if (until === '') throw new UsageMistake('--until: expected the value of a dry run');
   return {
     vhost: options.vhost,
     queue,
