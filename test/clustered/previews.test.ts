@@ -39,4 +39,8 @@ test('a preview counts the messages and clients of other nodes, and says what it
   assert.match(await preview(), /4 messages will be dropped from 1 queue.*\n.*1 unavailable queue cannot be counted/);
   const ttl = await control(first, 'set_policy', 'p', '^down$', '{"message-ttl":1000}', '--dry-run');
   assert.match(ttl, /problem: The messages of 1 unavailable queue cannot be counted/);
+  const dryRun = (line: string) => control(first, ...line.split(' '), '--dry-run').catch(String);
+  assert.match(await dryRun('delete_queue down'), /At least 0 messages/);
+  await eventually(true, async () => /queue 'down' .* is down/.test(await dryRun('purge_queue down')));
+  assert.match(await dryRun('delete_queue down --if-empty'), /queue 'down' .* is down/);
 });

@@ -7,6 +7,8 @@
 import { apply } from '../../../cluster/metadata/apply.ts';
 import type { Command, CommandReply } from '../../../cluster/metadata/commands.ts';
 import { MetadataState } from '../../../cluster/metadata/state.ts';
+import { queueText } from '../../../proto/base/text/resource-text.ts';
+import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { Slices } from '../../base/slices.ts';
 import type { UserOperations } from '../access/user-operations.ts';
 import type { ChangingActor, LastSteps, ObjectChanges } from '../objects/object-changes.ts';
@@ -71,6 +73,7 @@ export async function dryRun(
     return apply(after, command, 0).reply;
   };
   const destroy = async (step: Destruction): Promise<null> => {
+    checkLeader(context.objects, step);
     outcome = () => queueLoss(step, comparison);
     return null;
   };
@@ -81,6 +84,14 @@ export async function dryRun(
     }),
   );
   return previewOf(await outcome(), comparison);
+}
+
+/** Only a leader can purge its queue, or check the conditions of a deletion. @throws AdminRefusal */
+function checkLeader({ parts }: ObjectOperations, { vhost, name, conditions }: Destruction): void {
+  const queue = parts.finder.find(vhost, name);
+  if (queue?.status().state !== 'down') return;
+  if (conditions === undefined || (!queue.isLed && (conditions.ifEmpty || conditions.ifUnused)))
+    throw new AdminRefusal('invalid', `${queueText(queue.definition)} is down or inaccessible`);
 }
 
 function compare(command: Command, comparison: DeletionContext): Promise<Outcome> {
