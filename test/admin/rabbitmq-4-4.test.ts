@@ -265,5 +265,8 @@ test('what the previous release would misread is refused until its feature flag 
   ] as const) {
     assert.match((await api.request(method, `/api/${path}`, body)).text, /needs the feature flag rabbitmq_4_4/, path);
   }
+  const limited = { ...policy, definition: { 'message-group-max-length': 1 } };
+  for (const kind of ['policies', 'operator-policies'])
+    assert.match((await api.request('PUT', `/api/${kind}/%2F/new`, limited)).text, /feature flag group_settings/);
   await api.ok('PUT', '/api/users/new', { password: 'pw', tags: '' });
 });
