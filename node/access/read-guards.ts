@@ -6,7 +6,7 @@
  *
  *   the last check ended in this period    the delivery passes
  *   in the period before                   it passes, and a check starts
- *   earlier                                it waits for the check, but at most `HOLD_MS_MAX`
+ *   earlier                                it waits for the check, unless any question lacks its answer for `HOLD_MS_MAX`
  *
  * A check leaves no answer that is older than half the lifetime. So a delivery never rests on an expired one, unless the
  * server is slow or silent.
@@ -31,6 +31,8 @@ interface Answers {
 export class ReadGuards {
   period = 0;
   readonly line = new WaitingLine<ReadGuard>(Number.POSITIVE_INFINITY);
+  /** The guards whose deliveries wait. */
+  readonly holding = new Set<ReadGuard>();
   private readonly answers: Answers;
   private readonly periodMs: number;
   private timer: NodeJS.Timeout | undefined;
@@ -71,13 +73,19 @@ export class ReadGuards {
     for (let guard = this.line.takeNext(0); guard !== null; guard = this.line.takeNext(0)) {
       const { clears } = this.answers;
       for (const check of guard.checks()) {
+        const overdue = setInterval(this.openAll, HOLD_MS_MAX).unref();
         await whenDecided(() => this.checkAndRenew(check));
+        clearInterval(overdue);
         await slices.pause();
       }
       guard.onChecked(clears === this.answers.clears ? this.period : this.period - 1);
     }
     this.runningCount--;
   }
+
+  private readonly openAll = (): void => {
+    for (const guard of [...this.holding]) guard.open();
+  };
 
   private async checkAndRenew(check: ReadCheck): Promise<void> {
     const { renewal } = this.answers;
@@ -94,8 +102,6 @@ export class ReadGuard {
   private readonly onOpen: () => void;
   private checkedPeriod: number;
   private isChecking = false;
-  /** Set while deliveries wait. */
-  private hold: NodeJS.Timeout | null = null;
 
   constructor(guards: ReadGuards, checks: () => Iterable<ReadCheck>, onOpen: () => void) {
     this.guards = guards;
@@ -107,7 +113,7 @@ export class ReadGuard {
   /** Returns whether a message may be delivered now. Hot path. */
   admits(): boolean {
     if (!this.isChecking && this.checkedPeriod !== this.guards.period) this.startCheck();
-    return this.hold === null;
+    return !this.isChecking || !this.guards.holding.has(this);
   }
 
   onChecked(period: number): void {
@@ -124,14 +130,11 @@ export class ReadGuard {
 
   private startCheck(): void {
     this.isChecking = true;
-    if (this.guards.period - this.checkedPeriod > 1) this.hold = setTimeout(() => this.open(), HOLD_MS_MAX).unref();
+    if (this.guards.period - this.checkedPeriod > 1) this.guards.holding.add(this);
     this.guards.enqueue(this);
   }
 
-  private open(): void {
-    if (this.hold === null) return;
-    clearTimeout(this.hold);
-    this.hold = null;
-    this.onOpen();
+  open(): void {
+    if (this.guards.holding.delete(this)) this.onOpen();
   }
 }

@@ -2,10 +2,11 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { describe, type TestContext, test } from 'node:test';
-import { setTimeout as delay } from 'node:timers/promises';
+import { setTimeout as delay, setImmediate } from 'node:timers/promises';
 import amqp from 'amqplib';
 import rhea from 'rhea';
 import { AnswerCache } from '../../node/access/answer-cache.ts';
+import { HOLD_MS_MAX } from '../../node/access/read-guards.ts';
 import { SystemClock } from '../../proto/base/time/clock.ts';
 import { ReasonCode } from '../../proto/mqtt/errors.ts';
 import { startApiNode } from '../plugins/management/support/api.ts';
@@ -173,6 +174,24 @@ test('a message for many consumers does not flood the server', async (t) => {
     assert.ok(waiting.length <= 16, `${waiting.length} questions at once`);
     for (const answer of waiting) answer(true);
   }
+});
+
+test('a consumer waits for its turn while the server answers, and at most a second for a silent one', async (t) => {
+  const { answers, waiting, create } = guardsOf(t);
+  const guards = Array.from({ length: 100 }, (_, index) => create(String(index)));
+  const admitted = () => guards.filter((guard) => guard.admits()).length;
+  t.mock.timers.enable({ apis: ['setTimeout', 'setInterval'] });
+  answers.expire();
+  for (let checked = 0; checked < 48; checked += 16) {
+    assert.equal(admitted(), checked);
+    while (waiting.length < 16) await setImmediate();
+    t.mock.timers.tick(HOLD_MS_MAX - 1);
+    for (const answer of waiting.splice(0)) answer(true);
+    while (waiting.length < 16) await setImmediate();
+  }
+  assert.equal(admitted(), 48);
+  t.mock.timers.tick(HOLD_MS_MAX);
+  assert.equal(admitted(), 100);
 });
 
 test('a busy consumer never waits for the server, and starts one check at a time', async (t) => {
