@@ -335,7 +335,8 @@ export class PeerLinks implements PeerNetwork, LinkHost {
   }
 
   onStep(link: PeerLink, message: Parameters<LinkHost['onStep']>[1]): void {
-    if (!this.isStopped) this.adoption.onStep(link, message);
+    if (this.isStopped) link.end('stopping', `${this.options.node.name} is stopping`);
+    else this.adoption.onStep(link, message);
   }
 
   onProved(link: PeerLink): void {

@@ -81,6 +81,7 @@ export class PeerLink implements Flushable {
   renewal: KeyRenewal | null = null;
   private state: 'candidate' | 'up' | 'over' = 'candidate';
   private readonly host: LinkHost;
+  private readonly ownName: string;
   /** By channel: the streams that are read. During a renewal, an outbox may write to the next one already. */
   private readonly streams: [control: PeerStream, bulk: PeerStream];
   /** By channel: the next stream until the other end has moved to it, and then the former one. */
@@ -109,6 +110,7 @@ export class PeerLink implements Flushable {
     const { control, bulk } = streams;
     this.host = host;
     this.card = control.card;
+    this.ownName = control.own.name;
     this.identity = identityOf(control.own, control.card);
     this.token = control.linkToken;
     this.isDialed = streams.isDialed;
@@ -411,7 +413,7 @@ export class PeerLink implements Flushable {
           inbox.push(bytes);
         } catch (error) {
           if (!(error instanceof RangeError)) throw error; // a fault of the other end; any other exception is a bug
-          this.end('malformed', malformed(this.card.name, error).text);
+          this.end('malformed', malformed(this.ownName, error).text);
         }
       },
       onProgress: () => {

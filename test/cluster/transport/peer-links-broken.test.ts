@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { PeerLink } from '../../../cluster/transport/peer/peer-link.ts';
 import { Random } from '../../fuzz/core/random.ts';
 import { startNodes, TestNode, untilLinked } from './support/peer-nodes.ts';
 import { Wire } from './support/wire.ts';
@@ -23,6 +24,23 @@ test('other nodes notice immediately that a node stops', withinMs, async (contex
   assert.deepEqual([a.farewells, b.farewells], [['rabbit@b'], []]);
   assert.deepEqual(b.events, ['up rabbit@a 1'], 'its own listeners hear nothing');
   assert.equal(a.links.linkOf(b.nodeId), 0);
+});
+
+test('a node that stops also says farewell on a link that is just coming up', withinMs, async (context) => {
+  const nodeOf = (letter: string) => new TestNode({ nodeId: letter.repeat(32) });
+  const [a, b, c] = [nodeOf('a'), nodeOf('b'), nodeOf('c')];
+  await startNodes(context, a, b, c);
+  b.know(c);
+  await untilLinked(b, c);
+  // The farewell to c is never reported as sent, so b keeps its other connections for a while.
+  const { end } = PeerLink.prototype;
+  context.mock.method(PeerLink.prototype, 'end', function (this: PeerLink, ...[reason, text]: Parameters<typeof end>) {
+    end.call(this, reason, text);
+  });
+  a.links.subscribe({ onLinkUp: () => void b.links.stop(), onLinkDown() {} });
+  a.know(b);
+  await a.until(() => a.events.length >= 2);
+  assert.deepEqual(a.farewells, [b.name]);
 });
 
 test('a connection reset is a hint but no farewell, and the link is opened again', withinMs, async (context) => {
