@@ -37,7 +37,11 @@ test('a node that stops also says farewell on a link that is just coming up', wi
   context.mock.method(PeerLink.prototype, 'end', function (this: PeerLink, ...[reason, text]: Parameters<typeof end>) {
     end.call(this, reason, text);
   });
-  a.links.subscribe({ onLinkUp: () => void b.links.stop(), onLinkDown() {} });
+  const onLinkUp = (): void => {
+    a.send(b, 'first');
+    void b.links.stop();
+  };
+  a.links.subscribe({ onLinkUp, onLinkDown() {} });
   a.know(b);
   await a.until(() => a.events.length >= 2);
   assert.deepEqual(a.farewells, [b.name]);
