@@ -81,7 +81,9 @@ export async function loadBroker(
   const { config, clock, log, turn, name, nodeId, incarnation, metadata, policies, placement, remote } = node;
   const { values } = config;
   const caches = new CacheBudget();
-  node.pieces?.follow(caches);
+  const [linked, stored] = [node.pieces, node.stores.messages.pieces];
+  linked?.follow(caches);
+  if (linked && stored) stored.identify = (piece) => linked.pieceOf(piece, piece.length);
   const permissions = new InternalPermissions(metadata.view, (text) => log.info(text), caches);
   metadata.subscribe(permissions);
   const brokerClock = new BrokerClock(clock);

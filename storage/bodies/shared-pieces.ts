@@ -5,8 +5,9 @@
  * piece and compares all bytes. It replaces a damaged one, which repairs all queues that hold it. No count is in memory.
  * Source: docs/internals/storage.md.
  */
-import { crc32OfSealed, isSealed, VALUE_HEADER_BYTES, VALUE_VERSION } from '../database/checksum.ts';
-import type { WriteBatch } from '../database/key-value.ts';
+import { crc32 } from '../../proto/base/bytes/crc32.ts';
+import { crc32OfSealed, isSealed, sealWithSum, VALUE_HEADER_BYTES, VALUE_VERSION } from '../database/checksum.ts';
+import type { PieceSharing, WriteBatch } from '../database/key-value.ts';
 import { queueIdOf } from '../database/message-keys.ts';
 import { FanoutGuess } from './fanout-guess.ts';
 import { countKey, idOf, pieceKey, pieceStart, putCount, readShare, shareCopyKey, shareValue } from './piece-rows.ts';
@@ -15,65 +16,91 @@ import { type ReferenceBounds, VALUE_BYTES_MIN } from './references.ts';
 /** Returns the value of each key, or null if it has no row. A lost value is empty. */
 export type Lookup = (keys: readonly Buffer[]) => Promise<(Buffer | null)[]>;
 
+/** What is known about the bytes of a piece. */
+interface Facts {
+  readonly checksum: number;
+  id?: string;
+  /** The `changes` of its id when it was equal to the stored piece. */
+  equalAt?: number;
+}
+
 /** A piece in the value at `index` of a batch. */
 interface Offer {
   readonly index: number;
   readonly piece: Buffer;
-  readonly checksum: number;
+  readonly facts: Facts;
 }
 
 const NO_OFFERS: readonly Offer[] = [];
+const SLOT_DIGITS = 3;
 
-export class SharedPieces {
+export class SharedPieces implements PieceSharing {
   /** Set it to true when the directory has a format with pieces. */
   isEnabled = false;
+  identify = (piece: Buffer): object => piece;
   /** The keys that may have a share. */
   readonly bounds: ReferenceBounds;
   private readonly get: Lookup;
   private readonly guess = new FanoutGuess();
+  private readonly known = new WeakMap<object, Facts>();
+  /** By the beginning of an id: how often such a piece was written or has lost a share, as it does before a repair. */
+  private readonly changes = new Uint32Array(16 ** SLOT_DIGITS);
 
   constructor(get: Lookup, bounds: ReferenceBounds) {
     this.get = get;
     this.bounds = bounds;
   }
 
-  /** Returns the argument for `share`, or null if the batch needs no such call. */
+  /** Returns the argument for `share`, or null if the batch is complete without that call. */
   offersIn(batch: WriteBatch): readonly Offer[] | null {
     if (batch.isShared) return null;
-    const offers = this.isEnabled && batch.bytes >= VALUE_BYTES_MIN ? this.choose(batch) : NO_OFFERS;
-    return offers.length > 0 || this.bounds.isAffectedBy(batch) ? offers : null;
+    const offers = batch.bytes >= VALUE_BYTES_MIN || batch.hollow?.size ? this.choose(batch) : NO_OFFERS;
+    if (offers.length > 0 || this.bounds.isAffectedBy(batch)) return offers;
+    batch.fill();
+    return null;
   }
 
-  private choose({ keys, values }: WriteBatch): Offer[] {
+  /** Also seals the hollow values. */
+  private choose({ keys, values, hollow }: WriteBatch): Offer[] {
     const offers: Offer[] = [];
     for (let index = 0; index < keys.length; index++) {
-      const start = pieceStart(keys[index]!, values[index]!);
+      const [key, value, lacking] = [keys[index]!, values[index]!, hollow?.get(index)];
+      let facts =
+        lacking && this.known.getOrInsertComputed(this.identify(lacking), () => ({ checksum: crc32(lacking) }));
+      if (facts !== undefined) sealWithSum(key, value, value.length - lacking!.length, facts.checksum);
+      const start = this.isEnabled ? pieceStart(key, value) : 0;
       if (start === 0) continue;
-      const checksum = crc32OfSealed(keys[index]!, values[index]!, 0, start);
-      this.guess.note(queueIdOf(keys[index]!), checksum);
-      offers.push({ index, piece: values[index]!.subarray(start), checksum });
+      facts ??= { checksum: crc32OfSealed(key, value, 0, start) };
+      this.guess.note(queueIdOf(key), facts.checksum);
+      offers.push({ index, piece: lacking ?? value.subarray(start), facts });
     }
     // A repair fetches a piece to the place of its former share. The guess may have forgotten that fanout.
     return offers.filter(({ index }) => this.guess.take(queueIdOf(keys[index]!)) || this.bounds.includes(keys[index]!));
   }
 
-  /** Changes the batch, unless it fails. No other write may run until that batch is written. */
+  /** Changes and completes the batch, unless it fails. No other write may run until that batch is written. */
   async share(batch: WriteBatch, offers: readonly Offer[]): Promise<void> {
-    const offered = new Map(offers.map(({ index, piece, checksum }) => [index, { id: idOf(piece, checksum), piece }]));
-    const ids = new Set(offered.values().map(({ id }) => id));
+    const { changes } = this;
+    const offered = new Map(offers.map((offer) => [offer.index, offer]));
+    const ids = new Set(offers.map(({ piece, facts }) => (facts.id ??= idOf(piece, facts.checksum))));
     const names = new Set(batch.keys.filter((key) => this.bounds.includes(key)).map(nameOf));
-    const holding = this.find(names, copyKeyOf, (key, value) => readShare(key, value)?.id ?? null);
-    const countedWith = (held: Awaited<typeof holding>) =>
-      ids.union(new Set(held.values().filter((id) => id !== null)));
-    const [stored, held, counts] = await Promise.all([
-      this.find(ids, pieceKey, (key, value) => (isSealed(key, value) ? value.subarray(VALUE_HEADER_BYTES) : null)),
-      holding,
-      holding.then((held) => this.find(countedWith(held), countKey, readCount)),
+    const held = await this.find(names, copyKeyOf, (key, value) => readShare(key, value)?.id ?? null);
+    const heldIds = new Set(held.values().filter((id) => id !== null));
+    for (const id of heldIds) changes[slotOf(id)]!++;
+    const isCompared = ({ facts }: Offer): boolean => facts.equalAt === changes[slotOf(facts.id!)];
+    const stored = new Map<string, Buffer | null>(
+      offers.filter(isCompared).map(({ facts, piece }) => [facts.id!, piece]),
+    );
+    const counted = ids.union(heldIds);
+    const [read, counts] = await Promise.all([
+      this.find(ids.difference(stored), pieceKey, readPiece),
+      this.find(counted, countKey, readCount),
     ]);
-    const counted = countedWith(held);
+    for (const [id, piece] of read) stored.set(id, piece);
     // Without its count, a piece stays until a repair has counted its shares.
     for (const id of counted) if (!counts.has(id)) counts.set(id, ids.has(id) && !stored.has(id) ? 0 : Infinity);
     const added = new Map<string, Buffer>();
+    const equal = new Set(offers.filter(isCompared).map(({ facts }) => facts));
     for (let i = 0, { length } = batch; i < length; i++) {
       const [key, offer] = [batch.keys[i]!, offered.get(i)];
       this.bounds.noteRemoval(key, batch.values[i]!);
@@ -81,8 +108,11 @@ export class SharedPieces {
       if (held.delete(nameOf(key))) batch.delete(shareCopyKey(key));
       if (released) counts.set(released, counts.get(released)! - 1);
       if (offer === undefined) continue;
-      const { id, piece } = offer;
-      if (!(stored.get(id) ?? added.getOrInsert(id, piece)).equals(piece)) continue;
+      const { piece, facts } = offer;
+      const id = facts.id!;
+      const kept = stored.get(id) ?? added.getOrInsert(id, piece);
+      if (!equal.has(facts) && kept !== piece && !kept.equals(piece)) continue;
+      equal.add(facts);
       const share = { id, pieceBytes: piece.length, head: batch.values[i]!.subarray(0, -piece.length) };
       batch.replace(i, shareValue(share));
       batch.put(shareCopyKey(key), shareValue(share));
@@ -90,7 +120,12 @@ export class SharedPieces {
       held.set(nameOf(key), id);
       counts.set(id, counts.get(id)! + 1);
     }
-    for (const [id, count] of counts) writePiece(batch, id, count, added.get(id));
+    for (const [id, count] of counts) {
+      writePiece(batch, id, count, added.get(id));
+      if (count <= 0 || added.has(id)) changes[slotOf(id)]!++;
+    }
+    for (const facts of equal) if (counts.get(facts.id!)! > 0) facts.equalAt = changes[slotOf(facts.id!)]!;
+    batch.fill();
     batch.isShared = true;
     batch.isSync ||= counts.size > 0;
   }
@@ -114,8 +149,13 @@ function writePiece(batch: WriteBatch, id: string, count: number, added: Buffer 
   }
 }
 
+const slotOf = (id: string): number => Number.parseInt(id.slice(0, SLOT_DIGITS), 16);
 const nameOf = (key: Buffer): string => key.toString('latin1');
 const copyKeyOf = (name: string): Buffer => shareCopyKey(Buffer.from(name, 'latin1'));
+
+function readPiece(key: Buffer, value: Buffer): Buffer | null {
+  return isSealed(key, value) ? value.subarray(VALUE_HEADER_BYTES) : null;
+}
 
 function readCount(key: Buffer, value: Buffer): number {
   return isSealed(key, value) ? value.readUIntBE(VALUE_HEADER_BYTES, 6) : Infinity;

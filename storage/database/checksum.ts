@@ -46,16 +46,20 @@ export function shortCrc32(bytes: Buffer, start: number, before: number): number
   return ~sum >>> 0;
 }
 
-/**
- * Returns `crc32(value.subarray(start), before)` for a sealed value, without reading it again. A CRC is
- * linear: another start value changes the result by the difference times x^(number of bits).
- */
+/** Like `sealValue`, without reading the value from `start` on. @param restSum the `crc32` of those bytes */
+export function sealWithSum(key: Buffer, value: Buffer, start: number, restSum: number): void {
+  writeU32LE(value, 1, restarted(restSum, checksum(key, value.subarray(0, start)), value.length - start));
+}
+
+/** Returns `crc32(value.subarray(start), before)` for a sealed value, without reading it again. */
 export function crc32OfSealed(key: Buffer, value: Buffer, before: number, start = VALUE_HEADER_BYTES): number {
-  let difference = before ^ checksum(key, value.subarray(0, start));
-  for (let bytes = value.length - start, i = 0; bytes > 0; bytes >>>= 1, i++) {
-    if (bytes & 1) difference = product(difference, BYTE_SHIFTS[i]!);
-  }
-  return (readU32LE(value, 1) ^ difference) >>> 0;
+  return restarted(readU32LE(value, 1), before ^ checksum(key, value.subarray(0, start)), value.length - start);
+}
+
+/** A CRC is linear: another start value changes the sum of some bytes by the difference times x^(number of bits). */
+function restarted(sum: number, difference: number, bytes: number): number {
+  for (let i = 0; bytes > 0; bytes >>>= 1, i++) if (bytes & 1) difference = product(difference, BYTE_SHIFTS[i]!);
+  return (sum ^ difference) >>> 0;
 }
 
 /** Multiplies two polynomials modulo that of the CRC. The highest bit is x^0. */

@@ -72,7 +72,7 @@ export class LevelMessageStore implements MessageStore, LogStore, Flushable {
   private readonly replicas = new Map<number, readonly LaneSize[]>();
   /** By queue id: the number of removed logs whose keys still exist, and the new logs that wait for their deletion. */
   private readonly leaving = new Map<number, { count: number; readonly waiting: CommitSource[] }>();
-  private pieces: KeyValueDatabase['pieces'] = undefined;
+  pieces: KeyValueDatabase['pieces'] = undefined;
   private steps: Step[] = [];
   private hasFailed = false;
   private rangesInWork = 0;

@@ -13,6 +13,7 @@
  */
 import type { QueuedMessage } from '../../proto/entry/queued-message.ts';
 import type { ReturnPages, ReturnRow } from '../../proto/entry/return-row.ts';
+import type { PieceSharing } from '../database/key-value.ts';
 import type { Tie } from '../database/tie.ts';
 
 export interface MessageStoreEvents {
@@ -212,6 +213,7 @@ export interface MessageStore {
   bytesOf?(queueId: number): number;
   /** Returns about how much space a persistent body takes in this many queues. */
   bytesOfCopies?(bodyBytes: number, count: number): number;
+  readonly pieces?: PieceSharing | undefined;
   readonly reclaimer?: { setAlarm(isRaised: boolean): void };
   /** Commits pending data and closes the store. No other call may follow. */
   close(): Promise<void>;

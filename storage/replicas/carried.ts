@@ -4,7 +4,8 @@
  * They keep their epochs and positions, and a restart loses them like any others.
  */
 import { entryBytes, writeEntry } from '../../proto/entry/entry-codec.ts';
-import { type EntryMemory, PartEntries, partEntryCount } from '../../proto/entry/part-entry.ts';
+import { PUBLISH_HEAD_BYTES } from '../../proto/entry/operation.ts';
+import { PartEntries, partEntryCount } from '../../proto/entry/part-entry.ts';
 import type { QueuedMessage } from '../../proto/entry/queued-message.ts';
 import { returnRowOf } from '../../proto/entry/return-row.ts';
 import type { CommitSource } from '../database/database.ts';
@@ -16,8 +17,6 @@ import { RangePages } from '../messages/range-pages.ts';
 import { laneOf } from './lane-sums.ts';
 import { newChain, type ReplicaChain } from './replica-chain.ts';
 
-const HEAP: EntryMemory = { entryRoom: (bytes) => Buffer.allocUnsafe(bytes) };
-
 /** Returns the entries of transient messages. The queue has left free positions for the parts of a large body. */
 export function* transientEntries(items: readonly QueuedMessage[]): Generator<ChainEntry, null> {
   for (const item of items) {
@@ -25,9 +24,9 @@ export function* transientEntries(items: readonly QueuedMessage[]): Generator<Ch
     const message = item.message!;
     const parts = new PartEntries(message);
     for (let at = position - partEntryCount(bodyBytes); at < position; at++) {
-      yield chainEntry(at, epoch, parts.next(HEAP, epoch, false)!);
+      yield chainEntry(at, epoch, parts.next(epoch, false, false)!.subarray(PUBLISH_HEAD_BYTES));
     }
-    const entry = HEAP.entryRoom(entryBytes(item, message));
+    const entry = Buffer.allocUnsafe(entryBytes(item, message));
     writeEntry(entry, 0, item, message, 0);
     yield chainEntry(position, epoch, entry);
   }

@@ -3,7 +3,7 @@
  * position of its first entry. A part of a body has a record of its own, so that queues can share it (storage/bodies).
  */
 import { RECORD_HEADER_BYTES, RecordReader, writeRecordHeader } from '../../proto/entry/entry-codec.ts';
-import { PART_LANE } from '../../proto/entry/part-entry.ts';
+import { HEAD_BYTES, PART_LANE, partBody } from '../../proto/entry/part-entry.ts';
 import type { WriteBatch } from '../database/key-value.ts';
 import type { KeySpace } from '../database/message-keys.ts';
 import { RECORD_BYTES_MAX } from '../messages/chain.ts';
@@ -20,7 +20,8 @@ export function putRecords(
   entries: readonly ChainEntry[],
   recent: RecentRecords | null = null,
 ): void {
-  const bytesMax = keys.lane === PART_LANE ? 0 : RECORD_BYTES_MAX;
+  const isParts = keys.lane === PART_LANE;
+  const bytesMax = isParts ? 0 : RECORD_BYTES_MAX;
   let start = 0;
   while (start < entries.length) {
     let bytes = RECORD_HEADER_BYTES;
@@ -30,9 +31,14 @@ export function putRecords(
     }
     const record = batch.alloc(bytes);
     writeRecordHeader(record, end - start);
-    let at = RECORD_HEADER_BYTES;
-    for (let i = start; i < end; i++) at = copyEntry(record, at, entries[i]!);
-    batch.put(keys.key(entries[start]!.position), record);
+    const first = entries[start]!;
+    if (isParts) {
+      copyEntry(record, RECORD_HEADER_BYTES, first, first.bytes.subarray(0, HEAD_BYTES));
+      batch.putWithPiece(keys.key(first.position), record, partBody(first.bytes));
+    } else {
+      for (let i = start, at = RECORD_HEADER_BYTES; i < end; i++) at = copyEntry(record, at, entries[i]!);
+      batch.put(keys.key(first.position), record);
+    }
     recent?.add(entries, start, end);
     start = end;
   }

@@ -13,7 +13,7 @@ const KEPT_SHARE = 3 / 4;
 const BUFFER_BYTES_MAX = 1024 * 1024;
 /** The hash reads all of the first bytes, where formats have their ids, and then one word in each stride. */
 const DENSE_BYTES = 256;
-const STRIDE_BYTES = 509;
+const STRIDE_BYTES = 2039;
 
 export interface Piece {
   readonly hash: number;
@@ -47,7 +47,7 @@ export class PieceCache implements Cache {
       hash = Math.imul(hash ^ (hash >>> 15) ^ bytes.readInt32LE(at), 0x2c1b_3c6d);
     }
     const known = this.byHash.get(hash);
-    if (known?.memory.subarray(-known.length).equals(bytes) === true) return known;
+    if (known !== undefined && isEqual(known.memory.subarray(-known.length), bytes)) return known;
     if (memory.buffer.byteLength > BUFFER_BYTES_MAX) memory = Buffer.from(memory);
     return { hash, length, memory, usedAtMs: 0, names: [] };
   }
@@ -80,4 +80,9 @@ export class PieceCache implements Cache {
     this.bytes -= piece.memory.buffer.byteLength;
     if (isEvicted) for (const { link, id } of piece.names.splice(0)) link.forget(id);
   }
+}
+
+/** The queues of a fanout mostly have views of the same memory. */
+function isEqual(a: Buffer, b: Buffer): boolean {
+  return (a.buffer === b.buffer && a.byteOffset === b.byteOffset && a.length === b.length) || a.equals(b);
 }

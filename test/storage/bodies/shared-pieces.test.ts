@@ -16,7 +16,18 @@ import { KeySpace, Prefix, queueIdOf } from '../../../storage/database/message-k
 import { readAll } from '../../../storage/database/read-all.ts';
 import { called } from '../../../storage/database/steps.ts';
 import { DATA_VERSION } from '../../../storage/directory/data-dir.ts';
-import { batchOf, type Change, interruptRepairs, KIB, MESSAGES, noise, ON_LINUX, part, World } from './world.ts';
+import {
+  batchOf,
+  type Change,
+  interruptRepairs,
+  KIB,
+  MESSAGES,
+  noise,
+  ON_LINUX,
+  PIECE_AT,
+  part,
+  World,
+} from './world.ts';
 
 const NO_SPACE = new Error('No space left on device');
 const PIECE_BYTES = 20 * KIB;
@@ -25,7 +36,7 @@ const PIECE_BYTES = 20 * KIB;
 const keyOf = (position: number, queueId: number): Buffer =>
   queueId % 2 === 0 ? KeySpace.persistent(Prefix.records, queueId, PART_LANE).key(position) : part(position, queueId);
 const fanout = (position: number, queueIds: readonly number[], piece: Buffer): Change[] =>
-  queueIds.map((id) => [keyOf(position, id), Buffer.concat([noise(id % 2 === 0 ? 48 : 5), piece])]);
+  queueIds.map((id) => [keyOf(position, id), Buffer.concat([noise(id % 2 === 0 ? PIECE_AT : 5), piece])]);
 const deletions = (position: number, queueIds: readonly number[]): Change[] =>
   queueIds.map((id) => [keyOf(position, id), null]);
 const copyCount = ({ files }: World): number =>
@@ -110,6 +121,18 @@ describe('shared pieces', ON_LINUX, () => {
     await world.write([...fanout(0, [1, 2], one), ...fanout(0, [3], other)]);
     await world.write(fanout(0, [4], other));
     assert.equal(await world.rowCount(Prefix.shareCopies), 2);
+    // The id passes to the other piece, so the earlier comparison of the first one is void.
+    for (const changes of [deletions(0, [1, 2]), fanout(1, [1, 3], other), fanout(2, [2], one)])
+      await world.write(changes);
+    await world.assertIntact();
+  });
+
+  test('further queues share a piece that the links know without reading it again', async (t) => {
+    const [world, piece] = [await open(t), randomBytes(PIECE_BYTES)];
+    await world.write(fanout(0, [2, 4], piece));
+    const read = t.mock.method(BodyFiles.prototype, 'read');
+    for (const id of [6, 8]) await world.write(fanout(0, [id], piece));
+    assert.deepEqual([copyCount(world), read.mock.calls.flatMap((call) => call.arguments[0])], [1, []]);
     await world.assertIntact();
   });
 
@@ -179,16 +202,18 @@ describe('shared pieces', ON_LINUX, () => {
     });
   }
 
-  test('the scrub names each queue of a damaged piece, and a new copy for one of them repairs all', async (t) => {
-    const piece = randomBytes(PIECE_BYTES);
-    const world = await threeQueues(t, piece);
-    await world.restart(); // the node forgets the fanout
-    flip(world.files[0]!);
-    assert.deepEqual(await damagedQueues(world), [1, 2, 3]);
-    await world.write(deletions(0, [2]));
-    await world.write(fanout(0, [2], piece));
-    await world.assertIntact();
-  });
+  for (const when of ['at once', 'after a restart']) {
+    test(`the scrub names each queue of a damaged piece, and a new copy for one of them repairs all ${when}`, async (t) => {
+      const piece = randomBytes(PIECE_BYTES);
+      const world = await threeQueues(t, piece);
+      if (when !== 'at once') await world.restart(); // the node forgets the fanout
+      flip(world.files[0]!);
+      assert.deepEqual(await damagedQueues(world), [1, 2, 3]);
+      await world.write(deletions(0, [2]));
+      await world.write(fanout(0, [2], piece));
+      await world.assertIntact();
+    });
+  }
 
   for (const [name, damage] of [
     ['damaged', flip],

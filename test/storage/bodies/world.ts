@@ -8,20 +8,26 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { convertSpool } from '../../../node/upgrade/old-spool.ts';
+import { PART_LANE } from '../../../proto/entry/part-entry.ts';
+import { sealValue } from '../../../storage/database/checksum.ts';
 import { WriteBatch, type WriteDone } from '../../../storage/database/key-value.ts';
 import { LevelDatabase } from '../../../storage/database/level-database.ts';
-import { KeySpace, Prefix, queueIdOf } from '../../../storage/database/message-keys.ts';
+import { KeySpace, Prefix, QUEUE_KEY_BYTES, queueIdOf } from '../../../storage/database/message-keys.ts';
 import { readAll } from '../../../storage/database/read-all.ts';
 import { called } from '../../../storage/database/steps.ts';
 import { writeNow } from '../../../storage/database/write-now.ts';
 import { type DataDir, openDataDir } from '../../../storage/directory/data-dir.ts';
 import { type Finding, scrub } from '../../../storage/directory/scrub.ts';
+import { identifier } from '../../support/storage/sharing-database.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 
 export const [KIB, MIB] = [1024, 1024 * 1024];
 export const MESSAGES = { from: Buffer.of(Prefix.records), until: Buffer.of(Prefix.parts + 1) };
 export const ON_LINUX = { skip: process.platform !== 'linux' && 'only Linux uses the journal and body files' };
 export const INTERRUPTED = new Error('interrupted');
+
+/** Where the piece begins in the record of a replica. */
+export const PIECE_AT = 48;
 
 /** Null deletes. */
 export type Change = readonly [key: Buffer, value: Buffer | null];
@@ -33,11 +39,17 @@ export const noise = (bytes = 10 * KIB): Buffer => randomBytes(bytes).fill(1, 0,
 
 export function batchOf(changes: readonly Change[], backlogBytes = 100 * MIB): WriteBatch {
   const batch = new WriteBatch();
+  batch.hollow = new Map();
   batch.put(Buffer.from('c'), noise(20));
   for (const [key, value] of changes) {
     batch.noteBacklog(queueIdOf(key), backlogBytes);
     if (value === null) batch.delete(key);
-    else batch.put(key, value);
+    else if (key[0] !== Prefix.records || key[QUEUE_KEY_BYTES] !== PART_LANE) batch.put(key, value);
+    else {
+      sealValue(key, value);
+      const hollow = Buffer.from(value).fill(0, PIECE_AT);
+      batch.putWithPiece(key, hollow, value.subarray(PIECE_AT));
+    }
   }
   return batch;
 }
@@ -79,6 +91,7 @@ export class World {
   async restart(acceptDamage = false): Promise<void> {
     await this.crash();
     this.dataDir = await openDataDir(this.path, { writeBufferBytes: this.writeBufferBytes, acceptDamage });
+    this.kv.pieces.identify = identifier();
     await convertSpool(this.dataDir, acceptDamage, () => {});
   }
 

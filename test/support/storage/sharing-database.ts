@@ -3,6 +3,7 @@
  * each commit, it checks that the counts are exact.
  */
 import assert from 'node:assert/strict';
+import { hash } from 'node:crypto';
 import { loadShareBounds } from '../../../storage/bodies/body-start.ts';
 import { joinShare, pieceKey, readShare } from '../../../storage/bodies/piece-rows.ts';
 import { SharedPieces } from '../../../storage/bodies/shared-pieces.ts';
@@ -12,6 +13,12 @@ import { Prefix } from '../../../storage/database/message-keys.ts';
 import { keyAfter, readAll } from '../../../storage/database/read-all.ts';
 import { WrappedDatabase } from '../wrapped-database.ts';
 import type { SimDatabase } from './sim-database.ts';
+
+/** Knows the pieces by their bytes, like the links of a node. */
+export function identifier(): (piece: Buffer) => object {
+  const known = new Map<string, object>();
+  return (piece) => known.getOrInsert(hash('sha1', piece), {});
+}
 
 export class SharingDatabase extends WrappedDatabase {
   private readonly disk: SimDatabase;
@@ -27,6 +34,7 @@ export class SharingDatabase extends WrappedDatabase {
     const get = async (key: Buffer) => (await readAll(disk, key, keyAfter(key)))[0]?.value ?? null;
     const pieces = new SharedPieces((keys) => Promise.all(keys.map(get)), await loadShareBounds(disk));
     pieces.isEnabled = true;
+    pieces.identify = identifier();
     return new SharingDatabase(disk, pieces);
   }
 
