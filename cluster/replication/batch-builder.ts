@@ -37,6 +37,16 @@ export class BatchBuilder {
     return this.room;
   }
 
+  /** Returns the entry of the next publish. If it is large, its memory becomes the batch. @param part see `PartEntries.next` */
+  adopt(part: Buffer): Buffer {
+    const entry = part.subarray(PUBLISH_HEAD_BYTES);
+    if (entry.length <= SHARING_BYTES_MAX) return entry;
+    this.close();
+    this.batch = Object.assign(new ByteWriter(0), { bytes: part });
+    this.room = entry;
+    return entry;
+  }
+
   /** Adds the operation that was just appended to the replica. Returns true if the batch is full. */
   add(operation: Operation): boolean {
     const batch = this.open();

@@ -23,7 +23,14 @@
  */
 
 import { invariant, isChecking } from '../../proto/base/invariant.ts';
-import { OPERATION_BYTES_MAX, OPERATION_PAIRS_MAX, Operation, OperationKind } from '../../proto/entry/operation.ts';
+import {
+  OPERATION_BYTES_MAX,
+  OPERATION_PAIRS_MAX,
+  Operation,
+  OperationKind,
+  PUBLISH_HEAD_BYTES,
+} from '../../proto/entry/operation.ts';
+import type { PartEntries } from '../../proto/entry/part-entry.ts';
 import type { FetchFrame, JoinFrame, StoredFrame } from '../../proto/peer/replication-frames.ts';
 import type { StoredEntry } from '../../storage/replicas/replica-store.ts';
 import { BatchBuilder } from './batch-builder.ts';
@@ -154,6 +161,14 @@ export class LeaderLog implements ReplicaOwner, InheritingLog, JoinedLog {
   /** Returns memory for an entry that `publish` then need not copy. `publish` must be the next call. */
   entryRoom(bytes: number): Buffer {
     return this.isSole ? Buffer.allocUnsafe(bytes) : this.batch.entryRoom(bytes);
+  }
+
+  /** Appends the next part of a body and returns its size, or 0 after the last one. */
+  publishPart(parts: PartEntries, epoch: number, isPersistent: boolean): number {
+    const part = parts.next(epoch, isPersistent, !this.isSole);
+    if (part === null) return 0;
+    this.publish(isPersistent, 0, 0, this.isSole ? part.subarray(PUBLISH_HEAD_BYTES) : this.batch.adopt(part));
+    return part.length;
   }
 
   /**

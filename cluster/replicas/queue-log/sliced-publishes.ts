@@ -44,15 +44,15 @@ export class SlicedPublishes {
       const { item, publisherId, sequence } = next;
       leader.hurry();
       if (this.parts === null && hasParts(item.bodyBytes)) this.parts = new PartEntries(item.message!);
-      const part = this.parts?.next(leader, item.epoch, item.isPersistent) ?? null;
+      const partBytes = this.parts === null ? 0 : leader.publishPart(this.parts, item.epoch, item.isPersistent);
       this.positionCount--;
-      if (part === null) {
+      if (partBytes === 0) {
         this.parts = null;
         this.publishes.shift();
         target.write(item, publisherId, sequence);
       } else {
-        this.lastPartAt = leader.publish(item.isPersistent, 0, 0, part);
-        this.uncommittedBytes += part.length;
+        this.lastPartAt = leader.lastPublish;
+        this.uncommittedBytes += partBytes;
       }
     }
   }
