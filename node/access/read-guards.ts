@@ -9,7 +9,7 @@
  *   earlier                                it waits for the check, unless any question lacks its answer for `HOLD_MS_MAX`
  *
  * A check leaves no answer that is older than half the lifetime. So a delivery never rests on an expired one, unless the
- * server is slow or silent.
+ * server is silent, or too slow for the line.
  */
 import { Slices } from '../base/slices.ts';
 import { WaitingLine } from '../base/waiting-line.ts';
@@ -18,6 +18,8 @@ import { whenDecided } from './access.ts';
 export const HOLD_MS_MAX = 1000;
 /** Maximum number of checks that wait for a server, so that logins still get a connection to it. */
 const CHECKS_AT_ONCE = 16;
+/** A consumer with more questions then goes to the end of the line. */
+const QUESTIONS_PER_TURN = 8;
 const PERIOD_MS_MAX = 3_600_000;
 
 /** Ends a consumer if it lacks one permission. @throws Undecided */
@@ -71,14 +73,19 @@ export class ReadGuards {
     await undefined; // a consumer must not end inside a delivery
     const slices = new Slices();
     for (let guard = this.line.takeNext(0); guard !== null; guard = this.line.takeNext(0)) {
-      const { clears } = this.answers;
-      for (const check of guard.checks()) {
+      guard.progress ??= { checks: Iterator.from(guard.checks()), clears: this.answers.clears };
+      const { checks, clears } = guard.progress;
+      let count = 0;
+      for (; count < QUESTIONS_PER_TURN; count++) {
+        const check = checks.next().value;
+        if (check === undefined) break;
         const overdue = setInterval(this.openAll, HOLD_MS_MAX).unref();
         await whenDecided(() => this.checkAndRenew(check));
         clearInterval(overdue);
         await slices.pause();
       }
-      guard.onChecked(clears === this.answers.clears ? this.period : this.period - 1);
+      if (count === QUESTIONS_PER_TURN) this.line.add(guard, 0);
+      else guard.onChecked(clears === this.answers.clears ? this.period : this.period - 1);
     }
     this.runningCount--;
   }
@@ -98,6 +105,8 @@ export class ReadGuards {
 
 export class ReadGuard {
   readonly checks: () => Iterable<ReadCheck>;
+  /** The remaining questions of the running check, and the `clears` at its start. */
+  progress: { readonly checks: Iterator<ReadCheck, undefined>; readonly clears: number } | null = null;
   private readonly guards: ReadGuards;
   private readonly onOpen: () => void;
   private checkedPeriod: number;
@@ -119,6 +128,7 @@ export class ReadGuard {
   onChecked(period: number): void {
     this.checkedPeriod = period;
     this.isChecking = false;
+    this.progress = null;
     this.open();
   }
 

@@ -136,7 +136,7 @@ describe('with a login server', { concurrency: true }, () => {
     });
   }
 
-  test('a cancel does not lose the message that waits for the server', async (t) => {
+  test('a cancel returns the message that waits for the server to its queue', async (t) => {
     const { server, operator, queue, publish, channel } = await start(t);
     await queue('q');
     const received: string[] = [];
@@ -145,9 +145,8 @@ describe('with a login server', { concurrency: true }, () => {
     await idle();
     await publish('held');
     await channel.cancel(consumerTag);
-    assert.deepEqual(received, ['held']);
-    await channel.close();
-    assert.equal((await operator.checkQueue('q')).messageCount, 0);
+    await eventually(1, async () => (await operator.checkQueue('q')).messageCount);
+    assert.deepEqual(received, []);
   });
 });
 
@@ -156,11 +155,10 @@ function guardsOf(t: TestContext) {
   t.after(() => answers.stop());
   const waiting: ((isAllowed: boolean) => void)[] = [];
   const ask = () => new Promise<boolean>((resolve) => waiting.push(resolve));
-  const create = (text: string, onOpen = () => {}) => {
-    const check = () => void answers.get({ text, loginAtMs: -1, server: { isSilent: false }, patienceMs: 0, ask });
-    return answers.guards.create(() => [check], onOpen);
-  };
-  return { answers, waiting, create };
+  const checkOf = (text: string) => () =>
+    void answers.get({ text, loginAtMs: -1, server: { isSilent: false }, patienceMs: 0, ask });
+  const create = (text: string, onOpen = () => {}) => answers.guards.create(() => [checkOf(text)], onOpen);
+  return { answers, waiting, create, checkOf };
 }
 
 test('a message for many consumers does not flood the server', async (t) => {
@@ -192,6 +190,24 @@ test('a consumer waits for its turn while the server answers, and at most a seco
   assert.equal(admitted(), 48);
   t.mock.timers.tick(HOLD_MS_MAX);
   assert.equal(admitted(), 100);
+});
+
+test('consumers with a thousand bindings do not hold the delivery of another one', async (t) => {
+  const { answers, waiting, create, checkOf } = guardsOf(t);
+  const checks = Array.from({ length: 1000 }, (_, index) => checkOf(String(index)));
+  const guards = [
+    ...Array.from({ length: 16 }, () => answers.guards.create(() => checks, assert.fail)),
+    create('other'),
+  ];
+  answers.expire();
+  assert.ok(!guards.some((guard) => guard.admits()));
+  let count = 0;
+  for (; count < 100 && !guards.at(-1)!.admits(); count++) {
+    while (waiting.length === 0) await setImmediate();
+    waiting.shift()!(true);
+  }
+  assert.ok(count < 20, `it waits for ${count} answers`);
+  answers.guards.holding.clear();
 });
 
 test('a busy consumer never waits for the server, and starts one check at a time', async (t) => {

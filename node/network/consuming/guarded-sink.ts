@@ -16,6 +16,7 @@ import {
   SettleOutcome,
   type SubscribeRequest,
 } from '../../broker/queue/queue.ts';
+import { isStream } from '../../broker/stream/stream.ts';
 
 interface Subscription extends ConsumerSink, Reader {
   readonly session: Session;
@@ -89,7 +90,7 @@ export class GuardedSink implements ConsumerSink {
   // A failover ends the wait, because the protocol counts the deliveries of each leader.
 
   onCancelled(holder: HolderId, reason: CancelReason, refusal?: Refusal): void {
-    this.passOn();
+    if (reason === 'failover') this.passOn();
     this.subscription.onCancelled(holder, reason, refusal);
   }
 
@@ -108,9 +109,14 @@ export class GuardedSink implements ConsumerSink {
     await new Promise<void>((resolve) => (this.onPassed = resolve));
   }
 
-  /** Passes on what it holds, unless the subscription has been released or has lost its right. */
+  /** Gives what it holds back to the queue. Call it when the queue has been told of the end. */
   close(): void {
     this.guard.close();
+  }
+
+  /** False once the subscription has ended, or has lost its right. */
+  private get isReading(): boolean {
+    return this.subscription.session.watch.readers.has(this.subscription);
   }
 
   /** Hot path. */
@@ -123,8 +129,14 @@ export class GuardedSink implements ConsumerSink {
     delivery[3].own();
     this.held ??= new RingQueue();
     this.held.push(() => {
-      this.subscription.onDelivery(...delivery);
-      this.settlePassed(delivery[0], delivery[1], delivery[2]);
+      const [holder, epoch, position] = delivery;
+      const { subscription } = this;
+      if (this.isReading) {
+        subscription.onDelivery(...delivery);
+        this.settlePassed(holder, epoch, position);
+        // To a stream, any outcome would mean that the consumer has got the message.
+      } else if (!isStream(subscription.queue))
+        subscription.queue.settle(holder, epoch, position, SettleOutcome.unsent);
     });
     this.subscription.updateFlow();
   }
@@ -135,15 +147,14 @@ export class GuardedSink implements ConsumerSink {
   ): void {
     const { subscription } = this;
     const method = subscription[name];
-    if (method !== undefined) this.held!.push(() => Reflect.apply(method, subscription, args));
+    if (method !== undefined) this.held!.push(() => this.isReading && Reflect.apply(method, subscription, args));
   }
 
   private passOn(): void {
     const { subscription, held } = this;
-    // The queue takes back what a subscription that has ended did not get.
-    while (held !== null && held.length > 0 && subscription.session.watch.readers.has(subscription)) held.shift()!();
+    while (held !== null && held.length > 0) held.shift()!();
     this.held = null;
-    if (held !== null && subscription.session.watch.readers.has(subscription)) subscription.updateFlow();
+    if (held !== null && this.isReading) subscription.updateFlow();
     this.onPassed?.();
     this.onPassed = null;
   }

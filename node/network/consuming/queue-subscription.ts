@@ -145,12 +145,14 @@ export abstract class QueueSubscription implements ConsumerSink, LeaderQuestion,
   cancel(onCancelled?: () => void): void {
     this.end('cancelled');
     this.queue.cancel(this.holder, { onQueueReply: () => onCancelled?.() }, 0);
+    this.guarded?.close();
   }
 
   /** Ends the subscription and requeues the unsettled deliveries. */
   release(cause: ReleaseCause = this.session.releaseCause): void {
     this.end('released');
     this.queue.release(this.holder, cause);
+    this.guarded?.close();
   }
 
   onCancelled(_holder: HolderId, reason: CancelReason, refusal?: Refusal): void {
@@ -195,13 +197,10 @@ export abstract class QueueSubscription implements ConsumerSink, LeaderQuestion,
 
   /** Called by `cancel` and `release`. */
   protected end(state: 'cancelled' | 'released'): void {
-    // Deliveries that wait for a login server precede a cancel.
-    if (state === 'cancelled') this.guarded?.close();
     this.state = state;
     this.isEnded = true;
     this.session.watch.waiters.delete(this);
     this.session.watch.readers.delete(this);
-    this.guarded?.close();
     this.endAsking?.();
     this.endLoans();
     this.announce(false);
