@@ -2,7 +2,8 @@
  * Stores the pieces of a fanout once. It replaces them in a commit by shares, and changes their counts in that same commit.
  *
  * A piece is known by its content, so syncs and restores share too. Before a commit adds a share, it reads the stored
- * piece and compares all bytes. It replaces a damaged one, which repairs all queues that hold it. No count is in memory.
+ * piece and compares all bytes, unless it has done so for the same `Facts` since the piece last lost a share. It replaces
+ * a damaged piece, which repairs all queues that hold it. No count is in memory.
  * Source: docs/internals/storage.md.
  */
 import { crc32 } from '../../proto/base/bytes/crc32.ts';
