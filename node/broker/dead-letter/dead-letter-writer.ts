@@ -235,7 +235,7 @@ export class DeadLetterWriter implements DeadLetterFlow, LetterSink, DeadlineIte
 
   advance(nowMs: number): void {
     if (this.source?.hasHeld !== true && this.full.size === 0) return;
-    for (const full of this.full.values()) full.state = 'due';
+    for (const full of this.full.values()) full.onSecond();
     const round = this.holds.advance(nowMs, this.owner.routes());
     if (round !== null) this.source?.onDeadLetterRoom(round);
     for (const target of [...this.holds.awaited.keys(), ...this.full.keys()]) this.review(target);

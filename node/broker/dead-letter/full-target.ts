@@ -6,6 +6,7 @@
  *                      +-----> resting, if it refuses an invited letter
  *
  * Every second, each state becomes `due`, because the request may be lost. A target that has rested gets only one letter.
+ * So does one that has had no room for an estimated size: it takes that letter, or its refusal shows the true size.
  */
 import { reserveIn } from '../queue/contents/reservations.ts';
 import { NEVER_ROOM, type Queue, type QueueReply, type QueueReplySink, type RoomRequest } from '../queue/queue.ts';
@@ -19,6 +20,7 @@ export class FullTarget implements QueueReplySink {
   private roomMax = Number.POSITIVE_INFINITY;
   /** The size for which room is asked: that of the refused letter, and then of the largest one that was taken last. */
   private bodyBytes: number;
+  private isEstimate = false;
   /** The largest letter that was taken since the last request or refusal. */
   private takenBytes: number | null = null;
   private lastToken = 0;
@@ -35,10 +37,16 @@ export class FullTarget implements QueueReplySink {
     return this.state === 'due' || (this.state === 'invited' && this.room === 0 && pendingCount === 0);
   }
 
+  onSecond(): void {
+    if (this.state === 'asked' && this.isEstimate) [this.bodyBytes, this.roomMax] = [0, 1];
+    this.state = 'due';
+  }
+
   /** @param queue null if it cannot be asked yet. It then gets letters on trial */
   ask(queue: Queue | null, request: Pick<RoomRequest, 'sourceId' | 'count' | 'excess'>): void {
     this.state = 'asked';
     this.room = 0;
+    this.isEstimate ||= this.takenBytes !== null;
     this.bodyBytes = this.takenBytes ?? this.bodyBytes;
     this.takenBytes = null;
     if (queue === null) this.invite(request.count);
@@ -47,7 +55,7 @@ export class FullTarget implements QueueReplySink {
 
   onQueueReply(_queue: Queue, token: number, reply: QueueReply): void {
     if (token !== this.lastToken || reply.type !== 'room') return;
-    this.isTooSmall = reply.count === NEVER_ROOM;
+    this.isTooSmall = reply.count === NEVER_ROOM && !this.isEstimate;
     this.invite(reply.count);
   }
 
@@ -70,6 +78,7 @@ export class FullTarget implements QueueReplySink {
     this.state = Math.max(this.takenBytes ?? 0, bodyBytes) > this.bodyBytes ? 'due' : 'resting';
     if (this.state === 'resting') this.roomMax = 1;
     this.bodyBytes = bodyBytes;
+    this.isEstimate = false;
     this.takenBytes = null;
   }
 }

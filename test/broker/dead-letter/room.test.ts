@@ -79,6 +79,16 @@ test('after a large letter, the small ones fill their target, and leave the rest
   assert.deepEqual([shop.live('target').readyCount, isTaken(shop)], [50, true]);
 });
 
+test('small letters do not wait until the large one before them has been consumed', async () => {
+  const shop = await withFullTarget({ 'x-max-length-bytes': 1000 });
+  shop.publish('', 'target', { body: 'client'.padEnd(988) });
+  shop.expire(1, 2, 'source', 900);
+  shop.expire(5, 2, 'source', 10);
+  for (let i = 0; i < 3; i++) shop.take(shop.live('target'));
+  shop.retry();
+  assert.deepEqual([shop.live('target').readyCount, isTaken(shop)], [6, true]);
+});
+
 test('small letters that are on their way do not overtake a large one that is refused', async () => {
   const target = (await withFullTarget({ 'x-max-length-bytes': 1000 })).live('target') as LocalQueue;
   target.reserve({ topic: 'room', sourceId: 99, count: 3, bodyBytes: 10, excess: 0 }, UNHEARD, 1);
