@@ -162,6 +162,18 @@ test('length limits count scheduled messages, and drop-head takes ready ones bef
   assert.equal(refusing.publish('6'), PublishOutcome.rejected);
 });
 
+test('after a drop-head, messages that are due earlier are still read many at a time', () => {
+  const turnsAfter = (dropCount: number): number => {
+    const jobs = new Jobs({ 'max-length': 500 }, roomy(40_000)).plan(many(500 + dropCount), HOUR_MS);
+    jobs.setPolicy(null).plan(many(500), 2000).consume({ isAutoAck: true });
+    const turn = mock.method(jobs, 'turn');
+    assert.equal(jobs.pass(2000).got(), many(500));
+    return turn.mock.callCount();
+  };
+  const [usual, afterDrop] = [turnsAfter(0), turnsAfter(1)];
+  assert.ok(usual > 0 && afterDrop < 2 * usual, `${afterDrop} turns instead of ${usual}`);
+});
+
 test('an operator sees scheduled messages after the ready ones, and removes or purges them, also after a restart', () => {
   const jobs = new Jobs({}, SMALL);
   for (const name of many(40).split(' ')) jobs.plan(name, HOUR_MS).send('ready');

@@ -148,6 +148,7 @@ export class Schedule extends PositionList {
       if (next.length === 0 || dueMs > untilMs + SOON_MS || !(this.hasRoom || next.precedes(soon))) break;
       next.shift();
       if (!positions.has(position)) continue;
+      if (!this.hasRoom) this.putBack();
       soon.push(dueMs, position);
       this.expected.add(position);
       this.contents.traffic.onSkipped();
@@ -157,6 +158,12 @@ export class Schedule extends PositionList {
     const item = this.get(soon.position);
     if (item === null) this.reads.want(soon.position); // a large content may have been freed again
     return item;
+  }
+
+  /** Frees the room of `soon` for messages that are due earlier. A drop-head fills it with any due times. */
+  private putBack(): void {
+    for (const { soon, later } = this; soon.length > 0; soon.shift()) later.push(soon.dueMs, soon.position);
+    this.expected.clear();
   }
 
   private get hasRoom(): boolean {
