@@ -5,6 +5,7 @@
  * Every question can be repeated safely. The answer null means that the caller should look up the leader and retry.
  */
 
+import { randomBytes } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { OwnGroup } from '../../../cluster/metadata/definitions.ts';
 import { withPlainBody } from '../../../proto/amqp10/plain-body.ts';
@@ -58,8 +59,6 @@ export interface ScanQuestion {
   readonly bodyBytesMax: number;
   /** True to get the body of an AMQP 1.0 message without its encoding. A transfer needs the message as it is stored. */
   readonly isJoined?: boolean;
-  /** Asks for `unseen`. With `queue`, it also has the messages that `waitingCount` leaves out. */
-  readonly unseenIn?: 'slice' | 'queue' | null;
 }
 
 export interface ScanAnswer {
@@ -69,8 +68,10 @@ export interface ScanAnswer {
   readonly until: number;
   /** All ready and delayed messages, when the scan began. */
   readonly waitingCount: number;
-  /** The positions of the messages that may be selected, but which the scan has passed because they were not ready. */
-  readonly unseen?: readonly number[];
+  /** The part of `until` that was ready when the scan began. Later messages waited for their commit. */
+  readonly readyUntil?: number;
+  /** Two tokens that change whenever a consumer returns a message. Version 0.16.0 has none. */
+  readonly returns?: { readonly before: string; readonly after: string };
   readonly next: Place | null;
 }
 
@@ -118,6 +119,8 @@ export interface LeaderAnswers {
 
 export class LeaderReads {
   private readonly topology: Topology;
+  /** The counters of the queues begin again after a restart. */
+  private readonly startId = randomBytes(4).toString('hex');
   private readonly cached = new Map<string, { readonly message: Message; readonly timer: NodeJS.Timeout }>();
   /** The results of running and recent retries, purges and deletions, by id. */
   private readonly runs = new Map<string, Promise<Counted | 'lost'>>();
@@ -134,7 +137,12 @@ export class LeaderReads {
       return led && this.once(question.id, () => destroy(led, question));
     }
     if (queue === null || queue.isOpening) return null;
-    if (question.type === 'scan') return (question.from.lane === RUNNING.lane ? scanRunning : scan)(queue, question);
+    if (question.type === 'scan') {
+      const token = (): string => `${this.startId}.${queue.counters.returned}`;
+      const before = token();
+      const answer = await (question.from.lane === RUNNING.lane ? scanRunning : scan)(queue, question);
+      return answer && { ...answer, returns: { before, after: token() } };
+    }
     if (question.type === 'chunk') return this.chunk(queue, question);
     if (question.type === 'groups') return listGroups(queue, question.countMax, question.order);
     if (question.type === 'retry') return this.once(question.id, () => retryDelayed(queue));
@@ -175,26 +183,17 @@ export class LeaderReads {
 }
 
 async function scan(queue: LocalQueue, question: ScanQuestion): Promise<ScanAnswer | null> {
-  const { selection, skipCount, countMax, unseenIn } = question;
+  const { selection, skipCount, countMax } = question;
   const { contents } = queue;
-  const uncounted = unseenIn === 'queue' ? heldMessages(queue) : [];
   const until = question.until ?? contents.nextPosition;
+  const readyUntil = Math.min(until, contents.intake.readyEnd);
   const waitingCount = contents.waitingCount + (contents.readyAfterCommit?.count ?? 0);
   const ids = selection.ids === null ? null : new Set(selection.ids);
   const places = selection.ids?.map(placeOf).sort(orderOf(queue)) ?? null;
   const from = firstFrom(queue, places, question.from);
   const count = hasFilter(selection) ? SLICE_COUNT_MAX : Math.min(SLICE_COUNT_MAX, skipCount + countMax);
-  let absent = [] as QueuedMessage[] | null;
-  const onRead = (): void => {
-    const uncommitted = unseenIn === 'slice' ? (contents.readyAfterCommit?.values() ?? []) : [];
-    if (unseenIn) absent = heldMessages(queue)?.concat(uncommitted) ?? null;
-    for (const { message } of absent ?? []) message?.retain(); // it is read after it may have been settled
-  };
-  const slice =
-    from === null
-      ? { messages: [], next: null }
-      : await browse(queue, { from, until, countMax: count }, () => false, onRead);
-  if (slice === null || uncounted === null || absent === null) return null;
+  const slice = from === null ? { messages: [], next: null } : await browse(queue, { from, until, countMax: count });
+  if (slice === null) return null;
   const messages: PeekedMessage[] = [];
   const turn = new Slices();
   let { next } = slice;
@@ -215,23 +214,15 @@ async function scan(queue: LocalQueue, question: ScanQuestion): Promise<ScanAnsw
     if (skippedCount < skipCount) skippedCount++;
     else messages.push(peeked(queue, browsed, question));
   }
-  next = firstFrom(queue, places, next);
-  const compare = orderOf(queue);
-  const unseen = uncounted.map(({ position }) => position);
-  for (const item of absent) {
-    const isPassed = compare(item, question.from) >= 0 && (next === null || compare(item, next) < 0);
-    if (!isPassed || item.position >= until || ids?.has(idOf(item)) === false) continue;
-    await turn.pause();
-    const message = hasFilter(selection) ? item.message : null; // one that is only on disk may match
-    if (message === null || (await matchesFilter(message, selection, contents.groups?.table.key)))
-      unseen.push(item.position);
-  }
-  return { messages, examinedCount, skippedCount, until, waitingCount, next, unseen };
-}
-
-/** Returns the unacknowledged messages, or null during the few turns in which those of a closed channel return. */
-function heldMessages({ unsettled, released }: LocalQueue): QueuedMessage[] | null {
-  return released.isRequeuing ? null : Array.from(unsettled.all()).flatMap(({ items }) => [...items.values()]);
+  return {
+    messages,
+    examinedCount,
+    skippedCount,
+    until,
+    readyUntil,
+    waitingCount,
+    next: firstFrom(queue, places, next),
+  };
 }
 
 /** The backlog has no part in the time that this takes. */
@@ -426,15 +417,8 @@ function browse(
   queue: LocalQueue,
   range: Pick<BrowseRequest, 'from' | 'until' | 'countMax' | 'isLanesOnly'>,
   shouldRemove: BrowseRequest['shouldRemove'] = () => false,
-  onRead = (): void => {},
 ): Promise<Slice | null> {
-  const { promise, resolve } = Promise.withResolvers<Slice | null>();
-  const done = (slice: Slice | null): void => {
-    onRead(); // before the queue changes again
-    resolve(slice);
-  };
-  queue.browse({ ...range, shouldRemove, done });
-  return within(ANSWER_MS, promise);
+  return within(ANSWER_MS, new Promise<Slice | null>((done) => queue.browse({ ...range, shouldRemove, done })));
 }
 
 function peeked(

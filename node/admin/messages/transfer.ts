@@ -12,14 +12,15 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { whenDecided } from '../../access/access.ts';
 import { Slices } from '../../base/slices.ts';
 import { within } from '../../base/within.ts';
+import { count } from '../../base/words.ts';
 import type { AlarmBoard } from '../../broker/alarms/alarm-board.ts';
-import { Refusal } from '../../broker/base/refusal.ts';
+import { preconditionFailed, Refusal } from '../../broker/base/refusal.ts';
 import type { Place } from '../../broker/queue/inspection/browser.ts';
 import { CHUNK_BYTES, HEAD, type ScanAnswer, SLICE_COUNT_MAX } from './leader-reads.ts';
 import type { PeekedMessage, TransferRequest } from './message-operations.ts';
 import { isEverything, placeOf } from './selection.ts';
 import type { SourceQueue } from './source-queue.ts';
-import { type Mark, markText, parseMark, type Ranges, withPositions } from './transfer-mark.ts';
+import { includes, type Mark, markText, parseMark, type Ranges } from './transfer-mark.ts';
 import type { TransferStatus } from './transfer-status.ts';
 import type { Copy, TransferTarget } from './transfer-target.ts';
 import { ANSWER_MS, RETRY_MS, unavailable } from './waiting.ts';
@@ -35,6 +36,8 @@ export class Transfer {
   private readonly alarms: AlarmBoard;
   /** Null until the queue has answered. */
   private mark: Mark | null;
+  /** False while a member of the cluster would refuse a mark with returns. */
+  private readonly marksReturns: boolean;
   private isCancelled = false;
 
   /** @throws Refusal */
@@ -43,7 +46,7 @@ export class Transfer {
     request: TransferRequest,
     source: SourceQueue,
     target: TransferTarget | null,
-    alarms: AlarmBoard,
+    { alarms, marksReturns }: { readonly alarms: AlarmBoard; readonly marksReturns: boolean },
   ) {
     const { queue, action, isDryRun } = request;
     const counts = { examined: 0, matched: 0, unroutable: 0, readdressed: 0, published: 0, removed: 0, targets: [] };
@@ -53,6 +56,7 @@ export class Transfer {
     this.source = source;
     this.target = target;
     this.alarms = alarms;
+    this.marksReturns = marksReturns;
   }
 
   cancel(): void {
@@ -78,51 +82,58 @@ export class Transfer {
     const totalMax = this.request.countMax ?? Number.POSITIVE_INFINITY;
     const rate = (isDryRun ? null : this.request.ratePerSecond) ?? Number.POSITIVE_INFINITY;
     const bodyBytesMax = isDryRun || this.target === null ? 0 : CHUNK_BYTES;
-    const countsAll = isDryRun && this.target === null && this.mark === null && isEverything(selection);
     const question = { type: 'scan', selection, skipCount: 0, bodyBytesMax } as const;
-    const counted: Ranges = new Map();
+    const countsAll = isDryRun && this.target === null && this.mark === null && isEverything(selection);
+    const ranges: Ranges = new Map();
+    let returns: string | null = null;
+    let sparedCount = 0;
     let nextBatchMs = 0;
     for (let from: Place | null = HEAD; from !== null && status.matched < totalMax;) {
       await this.waitUntil(nextBatchMs);
       if (this.isCancelled) return 'cancelled';
       const startMs = performance.now();
       const countMax = Math.min(SLICE_COUNT_MAX, totalMax - status.matched, Math.ceil(rate / BATCHES_PER_SECOND));
-      const unseenIn = isDryRun ? (countsAll && this.mark === null ? 'queue' : 'slice') : null;
-      const answer: ScanAnswer = await this.source.ask({
-        ...question,
-        from,
-        until: this.mark?.end ?? null,
-        countMax,
-        unseenIn,
-      });
-      this.mark ??= { end: answer.until, ranges: null, unseen: [] };
-      if (answer.unseen?.length) this.mark = { ...this.mark, unseen: withPositions(this.mark.unseen, answer.unseen) };
-      status.until = markText(this.source.definition, this.mark);
-      if (unseenIn === 'queue' && answer.waitingCount <= totalMax) {
+      const answer: ScanAnswer = await this.source.ask({ ...question, from, until: this.mark?.end ?? null, countMax });
+      const isWhole = countsAll && this.mark === null && answer.waitingCount <= totalMax;
+      if (this.mark === null && isDryRun && this.marksReturns) returns = answer.returns?.before ?? null;
+      const end = isDryRun && !isWhole ? (answer.readyUntil ?? answer.until) : answer.until;
+      this.mark ??= { end, ranges: null, counted: null };
+      if (isWhole) {
         status.matched = answer.waitingCount;
+        this.showMark(this.mark, returns);
         return 'finished';
       }
-      const messages = answer.messages.filter(({ id }) => this.select(placeOf(id), counted));
+      const marked = answer.messages.filter(({ id }) => includes(this.mark!, placeOf(id)));
+      const hasReturns = this.mark.counted !== null && this.mark.counted.returns !== answer.returns?.after;
+      const messages = marked.filter(({ isRedelivered }) => !(hasReturns && isRedelivered));
+      for (const { lane, position } of messages.map(({ id }) => placeOf(id)))
+        ranges.set(lane, [ranges.get(lane)?.[0] ?? position, position]);
+      sparedCount += marked.length - messages.length;
       status.examined += answer.examinedCount;
       status.matched += messages.length;
+      this.showMark(this.mark, returns);
       if (this.target !== null) await this.publish(this.target, messages);
       else if (!isDryRun) await this.remove(messages.map(({ id }) => id));
-      if (status.matched === totalMax)
-        status.until = markText(this.source.definition, { ...this.mark, ranges: counted });
+      if (status.matched === totalMax) this.showMark({ ...this.mark, ranges }, returns);
       from = answer.next;
       nextBatchMs = startMs + (1000 * messages.length) / rate;
     }
-    return status.state === 'blocked' ? 'cancelled' : 'finished';
+    if (status.state === 'blocked') return 'cancelled';
+    if (sparedCount > 0 && status.matched < Math.min(totalMax, this.mark!.counted!.count)) {
+      const left = `left ${count(sparedCount, 'redelivered message')} alone, which may have returned after the count`;
+      throw preconditionFailed(
+        `${left}: count again, and pause the queue first if its consumers keep returning messages`,
+      );
+    }
+    return 'finished';
   }
 
-  /** Returns whether the mark includes a place, and then adds the place to `counted`. */
-  private select({ lane, position }: Place, counted: Ranges): boolean {
-    const ranges = this.mark?.ranges ?? null;
-    const [first, last] = ranges === null ? [0, Infinity] : (ranges.get(lane) ?? [0, -1]);
-    if (position < first || position > last) return false;
-    if (this.mark?.unseen.some(([from, to]) => position >= from && position <= to)) return false;
-    counted.set(lane, [counted.get(lane)?.[0] ?? position, position]);
-    return true;
+  /** @param returns the token before a dry run. It is needless if that has counted all the messages that it names */
+  private showMark(mark: Mark, returns: string | null): void {
+    const count = this.status.matched;
+    const counted =
+      returns === null || count === this.request.selection.ids?.length ? mark.counted : { count, returns };
+    this.status.until = markText(this.source.definition, { ...mark, counted });
   }
 
   /** Waits for the given time, and for the end of alarms and back-pressure. */

@@ -9,7 +9,7 @@ import type { GetMessage } from 'amqplib';
 import { type ConfirmChannel, connect } from 'amqplib';
 import { eventually } from '../../../support/wait-for.ts';
 import type { ApiClient } from '../support/api.ts';
-import { endOf, fill, messagesPath, numbers, peekTexts, transfer } from './support.ts';
+import { endOf, fill, type Json, messagesPath, numbers, peekTexts, transfer } from './support.ts';
 
 export interface Scene {
   readonly api: ApiClient;
@@ -95,21 +95,50 @@ export async function testPromises(context: TestContext, { api, otherApi, channe
   });
 
   await context.test('a deletion leaves the deliveries that its dry run has not counted, and only these', async () => {
-    for (const [index, selection] of [{ filter: { body: 'job' } }, { count: 1000 }, { count: 2 }].entries()) {
-      const queue = `returned${index}`;
-      await declare(queue, 0);
-      await fill(channel, queue, ['job 0', 'job 1', 'job 2', 'job 3']);
+    for (const [index, selection] of [{ filter: { body: 'job' } }, { count: 1000 }, { count: 600 }].entries()) {
+      const queue = `running${index}`;
+      await channel.assertQueue(queue, { arguments: { 'x-message-group-by': 'header:group' } });
+      await fill(channel, queue, Array(900).fill('job'), (i) => ({ headers: { group: `${Math.floor(i / 3)}` } }));
       const held: GetMessage[] = [];
-      for (const _ of numbers(4)) held.push((await channel.get(queue)) as GetMessage);
-      for (const at of [0, 2]) channel.nack(held[at]!);
-      await eventually(2, async () => (await early(queue)).length);
+      for (const _ of numbers(300)) held.push((await channel.get(queue)) as GetMessage);
       const { matched, until } = await transfer(api, 'delete', queue, { ...selection, dry_run: true });
-      for (const at of [1, 3]) channel.nack(held[at]!);
-      await eventually(4, async () => (await early(queue)).length);
-      const { removed } = await transfer(api, 'delete', queue, { ...selection, until });
-      assert.deepEqual([matched, removed, await early(queue)], [2, 2, ['job 1', 'job 3']]);
+      for (const message of held) channel.nack(message);
+      await eventually(900, async () => (await channel.checkQueue(queue)).messageCount);
+      const { state, removed } = await transfer(api, 'delete', queue, { ...selection, until });
+      assert.deepEqual([matched, state, removed], [600, 'finished', 600]);
+      assert.ok((await api.ok('GET', messagesPath(queue))).items.every((it: Json) => it.redelivered));
     }
   });
+
+  await context.test(
+    'a deletion fails if it cannot tell counted messages from those that have returned since',
+    async () => {
+      for (const [index, selection] of [{ filter: { body: 'job' } }, { count: 1000 }, { count: 2 }].entries()) {
+        const queue = `returned${index}`;
+        await declare(queue, 0);
+        await fill(channel, queue, ['job 0', 'job 1', 'job 2', 'job 3']);
+        const held: GetMessage[] = [];
+        for (const _ of numbers(4)) held.push((await channel.get(queue)) as GetMessage);
+        for (const at of [0, 2]) channel.nack(held[at]!);
+        await eventually(2, async () => (await early(queue)).length);
+        const count = (chosen: object) => transfer(api, 'delete', queue, { ...chosen, dry_run: true });
+        const named = { ids: [(await api.ok('GET', messagesPath(queue))).items[0].id] };
+        const [{ matched, until }, ofNamed] = [await count(selection), await count(named)];
+        for (const at of [1, 3]) channel.nack(held[at]!);
+        await eventually(4, async () => (await early(queue)).length);
+        const { state, reason, removed } = await transfer(api, 'delete', queue, { ...selection, until });
+        assert.deepEqual([matched, state, removed], [2, 'failed', 0]);
+        assert.match(reason, /count again/);
+        await transfer(api, 'delete', queue, { ...named, until: ofNamed.until });
+        assert.deepEqual(await early(queue), ['job 1', 'job 2', 'job 3']);
+        const again = await count(selection);
+        assert.equal(
+          (await transfer(api, 'delete', queue, { ...selection, until: again.until })).removed,
+          again.matched,
+        );
+      }
+    },
+  );
 
   await context.test('a purge does not take the deliveries that its preview has spared', async () => {
     const path = 'queues/%2F/spared/contents';

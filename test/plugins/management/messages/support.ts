@@ -8,7 +8,7 @@ import { type ApiClient, type ApiNode, type ApiResponse, startApiNode } from '..
 
 const POLL_MS = 10;
 
-type Json = ApiResponse['json'];
+export type Json = ApiResponse['json'];
 
 export async function startWithChannel(
   context: TestContext,

@@ -1,8 +1,6 @@
 /** Copy, move and delete over HTTP, on one node. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import type { QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
-import { markText, parseMark, withPositions } from '../../../../node/admin/messages/transfer-mark.ts';
 import { KEPT_COUNT_MAX, RUNNING_COUNT_MAX } from '../../../../node/admin/messages/transfers.ts';
 import type { StartNodeOptions } from '../../../../node/index.ts';
 import { temporaryFolder } from '../../../support/temporary-folder.ts';
@@ -167,14 +165,4 @@ test('transfers wait during an alarm and can be cancelled; their number is limit
   assert.equal((await channel.checkQueue('to')).messageCount, RUNNING_COUNT_MAX - 1);
   for (const _ of numbers(KEPT_COUNT_MAX)) await transfer(api, 'delete', 'from', { ids: [] });
   assert.equal((await api.ok('GET', '/api/transfers/%2F')).length, KEPT_COUNT_MAX);
-});
-
-test('a mark with more unacknowledged messages than it can name still includes all of them', () => {
-  const queue = { id: 1, epoch: 1, name: 'q' } as QueueDefinition;
-  const positions = Array.from({ length: 10_000 }, (_, i) => i * i);
-  const { unseen } = parseMark(
-    queue,
-    markText(queue, { end: 1e9, ranges: null, unseen: withPositions([], positions) }),
-  );
-  assert.ok(positions.every((position) => unseen.some(([first, last]) => position >= first && position <= last)));
 });
