@@ -132,11 +132,7 @@ export class Steps {
       rows.filter(({ kind, id }) => stored(view, kind, id)).map(({ kind, id }) => storing(kind, id, null)),
     );
     const checked = await check(node, this.sourceAt(access), access);
-    if (checked.limits.length > 0) {
-      const names = checked.limits.slice(0, NAMES_MAX).map(({ text }) => text);
-      const more = checked.limits.length > NAMES_MAX ? ` and ${checked.limits.length - NAMES_MAX} more` : '';
-      throw new MigrationFault(`${names.join(', ')}${more}: ${OTHER_LIMITS} ${OTHER_LIMITS_REMEDY}`);
-    }
+    checkLimits(checked.limits, OTHER_LIMITS_REMEDY);
     await this.copy(this.sourceAt(access), access, checked);
     await this.store([storing('cluster', '', cluster)]);
     if (setsBehaviour(checked.behaviour, view)) {
@@ -296,6 +292,11 @@ export class Steps {
       return null;
     }
     const checked = await check(node, source, access);
+    const due = turning();
+    checkLimits(
+      checked.limits.filter(({ vhost }) => due.has(vhost)),
+      `${OTHER_LIMITS_REMEDY} If you cannot change that broker, stop it: --force then leaves its messages there.`,
+    );
     await this.copy(source, access, checked);
     const [vhosts, clients] = [turning(), await ender.clients()];
     const own = <Each extends { vhost: string }>(all: readonly Each[]) => all.filter(({ vhost }) => vhosts.has(vhost));
@@ -307,7 +308,6 @@ export class Steps {
       ...own(clients.relayed).flatMap(({ name, user, problem }) =>
         problem ? `${name} (user '${user}'): ${problem}` : [],
       ),
-      ...own(checked.limits).map(({ text }) => `${text} would get other limits: see migrate check`),
       ...own(this.withOtherPolicy(checked)).flatMap(({ isTie, text }) => (isTie ? `${text}: equal priorities` : [])),
       ...live
         .filter(dropsUnacknowledged)
@@ -357,6 +357,14 @@ export class Steps {
   private async store(commands: readonly Command[]): Promise<void> {
     if (commands.length > 0) await propose(this.node.metadata, { type: 'batch', commands });
   }
+}
+
+/** @throws AdminRefusal, which `--force` does not tolerate: other limits could drop the moved messages */
+function checkLimits(limits: Checked['limits'], remedy: string): void {
+  if (limits.length === 0) return;
+  const names = limits.slice(0, NAMES_MAX).map(({ text }) => text);
+  const more = limits.length > NAMES_MAX ? ` and ${limits.length - NAMES_MAX} more` : '';
+  throw new AdminRefusal('invalid', `${names.join(', ')}${more}: ${OTHER_LIMITS} ${remedy}`);
 }
 
 function isCopyOf(vhost: string, policy: string): (item: Item) => boolean {

@@ -9,6 +9,7 @@ import mqtt from 'mqtt';
 import { runCli } from '../../../node/cli/run.ts';
 import { world } from '../../../node/host/warrenctl.ts';
 import { warrenctl } from '../../support/broker/warrenctl.ts';
+import { longTest } from '../../support/case-count.ts';
 import { RawStompClient } from '../../support/stomp/client.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { eventually, waitFor } from '../../support/wait-for.ts';
@@ -19,6 +20,8 @@ import { startPair } from './relay-pair.ts';
 const JOBS = '/api/queues/%2F/jobs';
 const PUBLISH = '/api/exchanges/%2F/amq.direct/publish';
 const MESSAGE = { routing_key: 'job', payload: 'x', payload_encoding: 'string', properties: {} };
+/** RabbitMQ skips this operator policy for a classic queue. */
+const MIXED = { pattern: '^jobs$', definition: { 'max-length': 3, 'delivery-limit': 3 } };
 const SERVICES = ['management', 'amqp', 'mqtt', 'stomp'] as const;
 
 /** Starts a migration of the queue `jobs` with three messages, through a load balancer that `pointAt` moves. */
@@ -191,6 +194,21 @@ test('abort does not succeed while Warren has messages from before the migration
   await warren.api.ok('POST', PUBLISH, MESSAGE);
   await start();
   assert.match(await control('migrate', 'abort', '--force'), /Messages on Warren:\n {2}1 in 'jobs'/);
+});
+
+test('finish --force refuses a policy that would give a queue other limits, and does not copy it', async (t) => {
+  const { warren, old, control } = await migrating(t);
+  await old.api.ok('PUT', '/api/operator-policies/%2F/mixed', MIXED);
+  await assert.rejects(control('migrate', 'finish', '--force'), /would get other limits.*stop it.*--force/s);
+  assert.deepEqual([await countOf(old), await warren.api.ok('GET', '/api/operator-policies')], [3, []]);
+});
+
+longTest('finish --force ends a migration whose old broker is gone, whatever its policies were', async (t) => {
+  const { old, control } = await migrating(t);
+  await old.api.ok('PUT', '/api/operator-policies/%2F/mixed', MIXED);
+  await assert.rejects(control('migrate', 'finish'), /would get other limits/);
+  await old.node.stop();
+  assert.match(await control('migrate', 'finish', '--force'), /The migration has ended/);
 });
 
 test('a backup of a relayed vhost does not succeed, and a restore into it is refused', async (t) => {
