@@ -50,19 +50,26 @@ export function dependentsOfVhost(view: MetadataView, vhost: string): readonly D
 
 /** Returns the names of the policies that use an upstream: by its name, by a pattern, or by a set. */
 export function policiesOfUpstream(view: MetadataView, vhost: string, name: string): readonly string[] {
-  const isUsedBy = ({ definition }: PolicyDefinition): boolean => {
-    const { 'federation-upstream-set': set, 'federation-upstream-pattern': text } = definition;
-    const entries = [view.get('parameters', rowKey('federation-upstream-set', vhost, String(set)))?.value].flat();
-    const pattern = typeof text === 'string' ? compilePattern(text) : null;
-    if (definition['federation-upstream'] === name || set === 'all') return true;
-    return (
-      entries.some((entry) => isObject(entry) && entry['upstream'] === name) ||
-      (pattern?.type === 'pattern' && pattern.test(name) === 'match')
-    );
-  };
   return [...view.rows('policies')]
-    .filter((policy) => policy.vhost === vhost && isUsedBy(policy))
+    .filter((policy) => policy.vhost === vhost && usesOfUpstream(view, vhost, name, policy.definition).length > 0)
     .map(({ name }) => name);
+}
+
+/** Returns one object for each use of an upstream by a policy. It has the fields that a set overrides. */
+export function usesOfUpstream(
+  view: MetadataView,
+  vhost: string,
+  name: string,
+  policy: PolicyDefinition['definition'],
+) {
+  const { 'federation-upstream-set': set, 'federation-upstream-pattern': text } = policy;
+  const pattern = typeof text === 'string' ? compilePattern(text) : null;
+  const isMatched = pattern?.type === 'pattern' && pattern.test(name) === 'match';
+  const entries: unknown[] =
+    policy['federation-upstream'] === name || set === 'all' || isMatched
+      ? [{ upstream: name }]
+      : [view.get('parameters', rowKey('federation-upstream-set', vhost, String(set)))?.value].flat();
+  return entries.filter(isObject).filter((entry) => entry['upstream'] === name);
 }
 
 export async function dependentsOfResource(

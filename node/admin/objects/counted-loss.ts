@@ -79,7 +79,7 @@ function queuesOf(view: MetadataView, step: Destruction): QueueDefinition[] {
 }
 
 /** Returns the exchanges that a deletion removes. As in `removeExchange`, an auto-delete one ends with its last binding. */
-function endingExchanges(view: MetadataView, { type, vhost, name }: Destruction): ReadonlySet<string> {
+export function endingExchanges(view: MetadataView, { type, vhost, name }: Destruction): ReadonlySet<string> {
   const ending = new Set(type === 'delete-exchange' ? [name] : []);
   const bindingsLeft = new Map<string, number>();
   const unbind = (kind: 'queue' | 'exchange', destination: string): void => {

@@ -2,6 +2,7 @@
 
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import { hasFeature } from '../../../cluster/metadata/features.ts';
+import { PolicyMatcher } from '../../../cluster/metadata/policy-match.ts';
 import { isObject } from '../../../proto/base/text/json.ts';
 import { count } from '../../base/words.ts';
 import { type ActingUser, isAdministrator } from '../actor.ts';
@@ -11,16 +12,18 @@ import {
   dependentsOfVhost,
   linksOf,
   policiesOfUpstream,
+  usesOfUpstream,
 } from '../explain/dependents.ts';
 import type { Dependent } from '../explain/finding-types.ts';
 import { type Fields, sumOf } from '../objects/cluster-survey.ts';
-import { countLoss, type Loss } from '../objects/counted-loss.ts';
+import { countLoss, endingExchanges, type Loss } from '../objects/counted-loss.ts';
 import { queuesEndingWith } from '../objects/ended-clients.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
 import type { Destruction } from '../objects/queue-operations.ts';
 import type { ParameterKey } from '../parameters/stored-parameters.ts';
 import type { TaskOperations, TaskStatus } from '../task-operations.ts';
-import { type Comparison, NAMES_MAX, named, note, type Outcome, problem, warning } from './outcome.ts';
+import { policiesIn } from '../vhosts/policies-in.ts';
+import { type Comparison, droppedFrom, NAMES_MAX, named, note, type Outcome, problem, warning } from './outcome.ts';
 import type { Effect } from './preview.ts';
 
 const UPSTREAM = 'federation-upstream';
@@ -119,6 +122,8 @@ export function endedEffect({ deleted, count: lost }: Awaited<ReturnType<typeof 
 
 export async function parameterLoss(key: ParameterKey, context: DeletionContext): Promise<Outcome> {
   const { component, vhost, name } = key;
+  if (component === 'federation-upstream-set')
+    return withEndedLinks({ summary: 'Stops the links of this set.', effects: [] }, { vhost }, context);
   const isUpstream = component === UPSTREAM;
   const all = await context.tasks.list({ kind: isUpstream ? 'federation' : component, vhost, skipsGauges: true });
   const links = all.filter((task) => (isUpstream ? task.detail?.['upstream'] : task.name) === name);
@@ -127,6 +132,36 @@ export async function parameterLoss(key: ParameterKey, context: DeletionContext)
   const users = policies.length > 0 && warning('policies', `It is used by ${named(policies, 'policy', 'policies')}.`);
   const summary = links.length === 0 ? 'No link stops.' : `Stops ${named(links, 'link')}.`;
   return { summary, effects: [...effects, users], dropped_messages: lost };
+}
+
+/** Adds the messages of the federation links that a change ends, because it deletes their exchange or their policy. */
+export async function withEndedLinks(
+  outcome: Outcome,
+  change: Destruction | { readonly vhost: string },
+  context: DeletionContext,
+): Promise<Outcome> {
+  const [{ before, after, tasks }, { vhost }] = [context, change];
+  if (![...before.rows('parameters')].some((it) => it.component === UPSTREAM && it.vhost === vhost)) return outcome;
+  const deleted = 'type' in change ? endingExchanges(before, change) : null;
+  const policies = new PolicyMatcher(...policiesIn(after, vhost));
+  const isEnded = ({ detail = {} }: TaskStatus): boolean => {
+    if (detail['type'] !== 'exchange') return false;
+    const [name, upstream] = [String(detail['exchange']), String(detail['upstream'])];
+    if (deleted !== null) return deleted.has(name);
+    const value = before.get('parameters', rowKey(UPSTREAM, vhost, upstream))?.value;
+    const remoteName = (isObject(value) ? value['exchange'] : undefined) ?? name;
+    const uses = usesOfUpstream(
+      after,
+      vhost,
+      upstream,
+      policies.effectivePolicy({ kind: 'exchange', name }).definition,
+    );
+    return !uses.some((use) => (use['exchange'] ?? remoteName) === detail['upstream_exchange']);
+  };
+  const links = await tasks.list({ kind: 'federation', vhost, skipsGauges: true });
+  const { effects, lost } = await waitingFor(links.filter(isEnded), context);
+  const dropped = outcome.dropped_messages ?? droppedFrom(outcome.objects ?? []);
+  return { ...outcome, effects: [...outcome.effects, ...effects], dropped_messages: dropped + lost };
 }
 
 /** Describes the messages that wait for links. A link from an exchange has its own queue, which is deleted with it. */
@@ -139,6 +174,7 @@ async function waitingFor(links: readonly TaskStatus[], { before, survey, user }
   const queues = links.flatMap((link) => queueOf(link) ?? []);
   const rows = await survey.queues(queues, ['messages']);
   const counts = new Map<number | undefined, unknown>(queues.map(({ id }, i) => [id, rows[i]!['messages']]));
+  const maySeeLinks = isAdministrator(user) || user!.tags.includes('policymaker');
   let lost = 0;
   const effects = links.flatMap((link) => {
     const { source, vhost, detail = {} } = link;
@@ -146,7 +182,7 @@ async function waitingFor(links: readonly TaskStatus[], { before, survey, user }
     if (source === undefined || messages === 0) return [];
     const waiting = typeof messages === 'number' ? count(messages, 'message') : 'An unknown number of messages';
     const place = localVhostOf(link) === null ? `at ${source.uri}` : `of vhost '${source.vhost}'`;
-    const subject = `${waiting} in queue '${source.queue}' ${place}`;
+    const subject = `${waiting} in ${maySeeLinks ? `queue '${source.queue}' ${place}` : 'the queue of a link'}`;
     const upstream = before.get('parameters', rowKey(UPSTREAM, vhost, String(detail['upstream'])))?.value;
     const isKept = isObject(upstream) && upstream['resource-cleanup-mode'] === 'never';
     const isOwnQueue = detail['src_exchange'] !== undefined || detail['type'] === 'exchange';

@@ -24,6 +24,7 @@ import {
   queueLoss,
   userLoss,
   vhostLoss,
+  withEndedLinks,
 } from './deletion-preview.ts';
 import { compareLimits } from './limit-preview.ts';
 import { NO_CHANGE, type Outcome, previewOf } from './outcome.ts';
@@ -74,7 +75,7 @@ export async function dryRun(
   };
   const destroy = async (step: Destruction): Promise<null> => {
     checkLeader(context.objects, step);
-    outcome = () => queueLoss(step, comparison);
+    outcome = async () => withEndedLinks(await queueLoss(step, comparison), step, comparison);
     return null;
   };
   await change(
@@ -94,12 +95,14 @@ function checkLeader({ parts }: ObjectOperations, { vhost, name, conditions }: D
     throw new AdminRefusal('invalid', `${queueText(queue.definition)} is down or inaccessible`);
 }
 
-function compare(command: Command, comparison: DeletionContext): Promise<Outcome> {
+async function compare(command: Command, comparison: DeletionContext): Promise<Outcome> {
   switch (command.type) {
     case 'put-policy':
-      return comparePolicies({ ...command.policy, isOperator: command.isOperator }, comparison);
-    case 'delete-policy':
-      return comparePolicies(command, comparison);
+    case 'delete-policy': {
+      const { vhost, name } = command.type === 'put-policy' ? command.policy : command;
+      const outcome = await comparePolicies({ vhost, name, isOperator: command.isOperator }, comparison);
+      return withEndedLinks(outcome, { vhost }, comparison);
+    }
     case 'put-permission':
     case 'put-topic-permission':
       return comparePermissions(command.permission, comparison);
@@ -111,7 +114,7 @@ function compare(command: Command, comparison: DeletionContext): Promise<Outcome
     case 'change-vhost':
       return compareLimits({ kind: 'vhost', name: command.name }, comparison);
     case 'delete-exchange':
-      return exchangeLoss(command, comparison);
+      return withEndedLinks(await exchangeLoss(command, comparison), command, comparison);
     case 'delete-vhost':
       return vhostLoss(command.name, comparison);
     case 'delete-user':

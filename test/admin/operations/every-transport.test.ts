@@ -85,6 +85,20 @@ async function link(scene: Scene, queuePrefix: string): Promise<void> {
   await fill(scene.channel, name, numbers(4));
 }
 
+/** Federates the auto-delete exchange `down` through the policy `fed` and the set `set`. */
+async function federate(scene: Scene): Promise<void> {
+  await scene.channel.assertExchange('x', 'fanout');
+  await scene.channel.assertExchange('down', 'fanout', { autoDelete: true });
+  await scene.channel.bindQueue('q', 'down', '');
+  await put('parameters/federation-upstream/V/up', { value: { uri: 'amqp://', exchange: 'x' } })(scene);
+  await put('parameters/federation-upstream-set/V/set', { value: [{ upstream: 'up' }] })(scene);
+  await put('policies/V/fed', { pattern: '^down$', definition: { 'federation-upstream-set': 'set' } })(scene);
+  await link(scene, 'federation');
+}
+
+const UNFEDERATED = { arrange: federate, says: /4 messages in queue 'federation: .* will be lost/, lost: 4, closed: 1 };
+const overriding = (definition: object) => ['policies/V/top', { pattern: '^down$', priority: 1, definition }] as const;
+
 const SHOVEL = { 'src-uri': 'amqp:///V', 'dest-uri': 'amqp:///V', 'dest-queue': 'out' };
 const SHORT = { pattern: '^q$', definition: { 'max-length': 2 } };
 
@@ -199,6 +213,16 @@ const CASES: Readonly<Record<string, Case>> = {
     lost: 4,
     closed: 1,
   },
+  'delete a federation policy': { ...UNFEDERATED, http: 'policies/V/fed', line: 'clear_policy fed' },
+  'override a federation policy': { ...UNFEDERATED, http: overriding({ 'alternate-exchange': 'amq.direct' }) },
+  'override a federation policy with the same upstream': {
+    arrange: federate,
+    http: overriding({ 'federation-upstream': 'up' }),
+    says: /^Changes 1 exchange\.$/,
+  },
+  'delete an upstream set': { ...UNFEDERATED, http: 'parameters/federation-upstream-set/V/set' },
+  'delete a federated exchange': { ...UNFEDERATED, http: 'exchanges/V/down' },
+  'delete the last queue of a federated exchange': { ...UNFEDERATED, http: 'queues/V/q', lost: 9 },
   'narrow the right to read': {
     arrange: consume,
     http: ['permissions/V/V', rights('auto|other')],
