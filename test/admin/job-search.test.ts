@@ -137,6 +137,33 @@ test('the jobs that could start now respect every limit, and an import does not 
   await eventually(0, () => metric('messages_startable'));
 });
 
+for (const order of ['fair', undefined]) {
+  test(`a standstill begins with the first job outside a paused group: order ${order ?? 'by default'}`, async (context) => {
+    const { node, send, control } = await start(context, { ...FAIR, 'message-group-order': order });
+    const ages = async () => {
+      const metrics = await scrape(node, '/metrics/per-object');
+      return ['oldest_message_age', 'standstill'].map((name) => metrics.sum(`warren_queue_${name}_seconds`)!);
+    };
+    await control('pause_message_group q acme');
+    await send('acme', 3);
+    await eventually(true, async () => (await ages())[0]! > 0.1);
+    await send('other', 1);
+    await eventually(true, async () => (await ages())[1]! > 0);
+    const [oldest, standstill] = await ages();
+    assert.ok(oldest! - standstill! > 0.05, `${standstill} of ${oldest} seconds`);
+  });
+}
+
+test('a queue without consumers stands still if a job may be hidden in the backlog of a paused group', async (context) => {
+  const { node, send, control } = await start(context, { 'message-group-by': 'group-id' });
+  await control('pause_message_group q acme');
+  await send('acme', 1500);
+  await send('other', 1);
+  await send('acme', 1500);
+  const standstill = async () => (await scrape(node, '/metrics/per-object')).sum('warren_queue_standstill_seconds')!;
+  await eventually(true, async () => (await standstill()) > 0);
+});
+
 test('a queue without consumers does not stand still while all its jobs are in a paused group', async (context) => {
   const { api, node, send, control } = await start(context, { 'message-group-by': 'group-id' });
   const isAbove0 = async (name: string) => (await scrape(node, '/metrics/per-object')).sum(`warren_queue_${name}`)! > 0;

@@ -4,6 +4,7 @@
  */
 import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queue.ts';
 import type { QueueCounters } from '../../broker/meters/queue-counters.ts';
+import { oldestStartableMs } from '../../broker/queue/inspection/group-figures.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import type { ConsumerStatus, QueueStatus } from '../../broker/queue/queue.ts';
 import { effectiveSettings, type StreamSettings, streamSettings } from '../../broker/queue/settings/arguments.ts';
@@ -116,11 +117,19 @@ export function shortestStallMs(consumers: readonly Pick<ConsumerStatus, 'stalle
  * @param oldestMs the age of the oldest message
  * @param isStore tells whether the queue only collects dead letters
  */
-export function standstillMs(queue: LiveQueue, status: QueueStatus, oldestMs: number, isStore: () => boolean): number {
+export function standstillMs(
+  queue: LiveQueue,
+  status: QueueStatus,
+  oldestMs: number,
+  isStore: () => boolean,
+  messageTimeMs: number,
+): number {
   if (status.requeueLoop !== undefined) return oldestMs;
   const isDeserted = status.consumers === 0 && deliverableOf(status) > 0 && needsConsumers(queue) && !isStore();
   const unservedMs = isDeserted ? oldestMs : heldUpMs(queue, status);
-  return Math.max(Math.min(unservedMs, status.oldestReadyMs ?? Infinity), longestHeldMs(queue, status));
+  const contents = unservedMs > 0 ? ledQueueOf(queue)?.contents : undefined;
+  const startableMs = (contents && oldestStartableMs(contents, messageTimeMs)) ?? Infinity;
+  return Math.max(Math.min(unservedMs, status.oldestReadyMs ?? Infinity, startableMs), longestHeldMs(queue, status));
 }
 
 /** Returns `stuck` if a consumer cannot take the messages that wait for it, and `slow` if it only holds an old one. */

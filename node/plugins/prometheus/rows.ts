@@ -75,10 +75,14 @@ export class QueueRow implements Row {
     return this.knownStatus;
   }
 
+  get messageTimeMs(): number {
+    return this.sources.broker.messageTime.nowMs();
+  }
+
   /** The age of the oldest message. Null for a stream, and while it is unknown. */
   get oldestSeconds(): number | null {
     const queue = ledQueueOf(this.queue);
-    const ageMs = queue === null ? null : oldestMessageMs(queue, this.sources.broker.messageTime.nowMs());
+    const ageMs = queue === null ? null : oldestMessageMs(queue, this.messageTimeMs);
     return ageMs === null ? null : ageMs / 1000;
   }
 

@@ -52,19 +52,47 @@ function roomOf(table: GroupTable, group: Group): number {
  * Counts the unsorted messages that could not start now. If any examined one must wait, only one of the unexamined ones counts
  * as startable: an autoscaler then adds a worker, which makes the queue sort them.
  */
-function queuedUnsorted({ table, backlog: { sorter } }: Groups): number {
+function queuedUnsorted(groups: Groups): number {
+  const { lanes, examinedCount, startable } = examineUnsorted(groups);
+  const count = lanes.reduce((sum, lane) => sum + lane.count, -groups.backlog.sorter.sortedCount);
+  const queuedCount = examinedCount - startable.length;
+  return queuedCount === 0 ? 0 : queuedCount + Math.max(0, count - examinedCount - 1);
+}
+
+function examineUnsorted({ table, backlog: { sorter } }: Groups) {
   const lanes = sorter.tracks.flatMap((tracks) => tracks?.lane ?? []);
-  const count = lanes.reduce((sum, lane) => sum + lane.count, -sorter.sortedCount);
   const examined = lanes.flatMap(({ arrivals }) => arrivals.list(0, EXAMINED_MAX));
   const rooms = new Map<number, number>();
-  const queued = examined.filter(({ message }) => {
+  const startable = examined.filter(({ message }) => {
     const hash = table.key.hashOf(message!);
     const group = table.byHash.get(hash) ?? table.newGroup(hash, message!);
     const room = rooms.get(hash) ?? roomOf(table, group) - group.waitingCount;
     rooms.set(hash, room - 1);
-    return room <= 0;
+    return room > 0;
   });
-  return queued.length === 0 ? 0 : queued.length + Math.max(0, count - examined.length - 1);
+  return { lanes, examinedCount: examined.length, startable };
+}
+
+/**
+ * Returns the age of the oldest ready message that its group would let start, or null if there is none. An unexamined
+ * message counts as one, because an alert must not miss a job behind the backlog of a paused group.
+ */
+export function oldestStartableMs({ groups }: Contents, messageTimeMs: number): number | null {
+  if (groups === null) return null;
+  const { lanes, startable } = examineUnsorted(groups);
+  let sinceMs = startable.reduce((least, { arrivedAtMs }) => Math.min(least, arrivedAtMs), Infinity);
+  for (const { arrivals } of lanes) {
+    const unexamined = arrivals.list(0, EXAMINED_MAX + 1)[EXAMINED_MAX];
+    const gapMs = arrivals.gap.count > 0 ? (arrivals.gap.arrivedAtMs ?? 0) : Infinity;
+    sinceMs = Math.min(sinceMs, unexamined?.arrivedAtMs ?? Infinity, gapMs);
+  }
+  for (const group of groups.table.byHash.values()) {
+    for (let track = roomOf(groups.table, group) > 0 ? group.track : null; track !== null; track = track.sibling) {
+      const { passed } = groups.backlog.sorter.tracks[track.lane]!;
+      sinceMs = Math.min(sinceMs, passed.get(track.first)?.arrivedAtMs ?? passed.arrivedAtMs);
+    }
+  }
+  return sinceMs === Infinity ? null : Math.round(messageTimeMs - sinceMs);
 }
 
 interface ListedGroup {

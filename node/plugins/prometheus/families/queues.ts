@@ -57,8 +57,8 @@ function ofWork(
 
 const isLimited = ({ heldBy, blockedByRate = 0, blockedByPause = 0 }: WorkStatus): boolean =>
   heldBy === 'rate' || heldBy === 'max-unacked' || blockedByRate + blockedByPause > 0;
-const standstillSeconds = ({ queue, status, oldestSeconds, isStore }: QueueRow): number | null =>
-  oldestSeconds === null ? null : standstillMs(queue, status, oldestSeconds * 1000, isStore) / 1000;
+const standstillSeconds = ({ queue, status, oldestSeconds, isStore, messageTimeMs }: QueueRow): number | null =>
+  oldestSeconds === null ? null : standstillMs(queue, status, oldestSeconds * 1000, isStore, messageTimeMs) / 1000;
 const smallWaitSeconds = ({ status: { work } }: QueueRow): number | null =>
   typeof work?.smallGroupWaitMs === 'number' ? work.smallGroupWaitMs / 1000 : null;
 const readyInMemory = ({ inMemory, ready }: QueueStatus): number => Math.min(inMemory, ready);
