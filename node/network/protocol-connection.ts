@@ -42,6 +42,8 @@ export abstract class ProtocolConnection implements InputOwner, OutboxOwner, Pen
     this.outbox = new Outbox(socket, node.buffers, node.broker.turn, this);
   }
 
+  /** See `BodyReader`. */
+  abstract mustWait(bytes: number): boolean | null;
   /** Tells the client the reason and ends the connection. Rethrows the error if it is a bug. */
   abstract fail(cause: unknown): void;
   abstract warn(text: string): void;

@@ -102,6 +102,16 @@ export class PacketDecoder {
     }
   }
 
+  /** Reads a PUBLISH up to its payload, without a call of the sink. Null for other packets. @throws MqttError */
+  peekPublish(head: Buffer): PublishView | null {
+    const { reader } = this;
+    if (head.length === 0 || head[0]! >> 4 !== PacketType.publish) return null;
+    reader.bytes = head;
+    reader.at = head.findIndex((byte, at) => at > 0 && byte < 0x80) + 1; // after the remaining length
+    reader.end = head.length;
+    return this.readPublish(head[0]!);
+  }
+
   /** Drops the references to the last packet, so that an idle connection does not keep its chunk in memory. */
   release(): void {
     this.reader.bytes = NO_BYTES;

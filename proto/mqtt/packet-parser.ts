@@ -6,7 +6,7 @@
 import { ChunkParser } from '../base/bytes/chunk-parser.ts';
 import { MqttError, malformed, ReasonCode } from './errors.ts';
 import { PacketDecoder, type PacketSink } from './packet-decoder.ts';
-import { type ProtocolVersion, packetName } from './packets.ts';
+import { type ProtocolVersion, type PublishView, packetName } from './packets.ts';
 
 export type { PacketSink };
 
@@ -30,6 +30,11 @@ export class PacketParser extends ChunkParser {
   /** The client's Maximum Packet Size, even if the rest of CONNECT was invalid. Null if it could not be read. */
   get answerBytesMax(): number | null {
     return this.decoder.answerBytesMax;
+  }
+
+  /** Returns what has arrived of the incomplete packet, if that is a PUBLISH. @throws MqttError */
+  peekPublish(): PublishView | null {
+    return this.decoder.peekPublish(this.head);
   }
 
   protected release(): void {

@@ -44,7 +44,7 @@ export class FrameParser {
   private at = 0;
   private end = 0;
   /** The head of the current frame, once it is complete. */
-  private head: FrameHead | null = null;
+  head: FrameHead | null = null;
   private headBytes = 0;
   /** Bytes of the current frame that were searched for the end of its head or body. */
   private searchedBytes = 0;

@@ -7,12 +7,15 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type TestContext, test as untimedTest } from 'node:test';
 import { connect } from 'amqplib';
+import { connectAsync } from 'mqtt';
+import rhea from 'rhea';
 import type { DiskReader } from '../../node/alarms/disk-monitor.ts';
 import { startNode } from '../../node/index.ts';
 import type { Operable } from '../../node/wiring/node-options.ts';
 import { messagesPath } from '../plugins/management/messages/support.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
 import { LOCAL } from '../plugins/shovel/support.ts';
+import { message, publishFrame, RawStreamClient } from '../plugins/stream/raw-client.ts';
 import { connect as rawConnect } from '../support/raw-client/connect.ts';
 import { RawStompClient } from '../support/stomp/client.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
@@ -37,6 +40,8 @@ async function setUp(t: TestContext, dataDir = temporaryFolder('disk-alarm')) {
     config: {
       'disk_free_limit.absolute': String(LIMIT),
       'stomp.listeners.tcp.default': '0',
+      'mqtt.listeners.tcp.default': '0',
+      'stream.listeners.tcp.default': '0',
       'management.tcp.port': '0',
     },
     testing: { onOperable: (operable) => void found.push(operable) },
@@ -45,9 +50,9 @@ async function setUp(t: TestContext, dataDir = temporaryFolder('disk-alarm')) {
   const { parts, admin } = found[0]!;
   const monitor = parts.alarms.disk!;
   const { reader } = monitor as unknown as { reader: DiskReader };
-  const setFree = async (bytes: number): Promise<void> => {
+  const setFree = async (bytes: number, limit = LIMIT): Promise<void> => {
     reader.freeBytes = async () => bytes;
-    await eventually(bytes, () => monitor.setLimit(LIMIT).then(() => monitor.status().freeBytes));
+    await eventually(bytes, () => monitor.setLimit(limit).then(() => monitor.status().freeBytes));
   };
   const open = async () => {
     const model = await connect(`amqp://127.0.0.1:${node.ports.amqp}`);
@@ -71,7 +76,9 @@ async function setUp(t: TestContext, dataDir = temporaryFolder('disk-alarm')) {
     await (await (await open()).createChannel()).consume('small', () => received++, { noAck: true });
     return () => received;
   };
-  return { node, broker: parts.broker, admin, channel, open, setFree, count, drainSmall };
+  /** Raises no alarm. */
+  const hideSpareMemory = () => void Object.defineProperty(parts.alarms.memory, 'roomBytes', { value: 0 });
+  return { hideSpareMemory, node, broker: parts.broker, admin, channel, open, setFree, count, drainSmall };
 }
 
 for (const [freeBytes, queue] of [
@@ -224,33 +231,110 @@ for (const [name, deliveryMode, size] of [
   });
 }
 
-for (const protocol of ['AMQP', 'AMQP with CC', 'STOMP'] as const) {
-  test(`large messages in ${protocol} stay unread while blocked ones fill their memory, and none is lost`, async (t) => {
-    const { node, broker, channel, open, setFree, count } = await setUp(t);
-    const [publishers, body] = [6, Buffer.alloc(1024 * KIB, 'x')];
-    Object.assign(broker.waitingMemory, { bytesMax: body.length / 2 });
-    await setFree(SHARED);
-    const held = () => [...broker.connections.all()].filter((it) => it.status().heldBy !== null).length;
-    for (let i = 1; i <= publishers; i++) {
-      if (protocol === 'STOMP') {
-        const stomp = await RawStompClient.connect(node.ports.stomp!);
-        t.after(() => stomp.destroy());
-        stomp.send('SEND', { destination: '/amq/queue/large' }, body.toString());
-      } else {
-        const publisher = await (await open()).createChannel();
-        if (protocol === 'AMQP') publisher.sendToQueue('large', body);
-        else publisher.sendToQueue('nowhere', body, { CC: 'large' });
-      }
-      await eventually(i, async () => held());
-    }
-    assert.ok(broker.waitingMemory.usedBytes + broker.clientMemory.bytes < 3 * body.length);
-    channel.sendToQueue('small', Buffer.alloc(40 * KIB), PERSISTENT);
-    channel.sendToQueue('nowhere', body);
+type World = Awaited<ReturnType<typeof setUp>>;
+/** Sends a message on a new connection, and resolves when it is confirmed. */
+type Send = (t: TestContext, world: World, queue: string, body: Buffer) => Promise<unknown>;
+
+const amqpSender =
+  (addressOf: (queue: string) => [exchange: string, key: string, headers: object]): Send =>
+  async (_t, { open }, queue, body) => {
+    const [exchange, key, headers] = addressOf(queue);
+    const model = await open();
+    const channel = await model.createConfirmChannel();
+    channel.publish(exchange, key, body, { headers });
+    if (queue === 'large') assert.deepEqual(await once(model, 'blocked'), ['low on disk']);
     await channel.waitForConfirms();
-    await setFree(PLENTY);
-    await eventually(BACKLOG_COUNT + publishers, () => count('large'));
+  };
+
+const amqp10Sender =
+  (isAnonymous: boolean): Send =>
+  async (t, { node }, queue, body) => {
+    const login = { host: '127.0.0.1', port: node.ports.amqp, username: 'guest', password: 'guest', reconnect: false };
+    const connection = rhea.create_container().connect(login);
+    connection.on('disconnected', () => {}).on('connection_error', () => {}); // expected when the node stops
+    t.after(() => connection.close());
+    const sender = connection.open_sender(isAnonymous ? { target: {} as never } : `/queues/${queue}`);
+    await once(sender, 'sendable');
+    sender.send({ to: `/queues/${queue}`, body: rhea.message.data_section(body) });
+    await once(sender, 'accepted');
+  };
+
+const SENDERS = {
+  'AMQP 0-9-1': amqpSender((queue) => ['', queue, { status: 'SUCCESS' }]),
+  'AMQP 0-9-1 with CC': amqpSender((queue) => ['', 'nowhere', { CC: [queue] }]),
+  'AMQP 0-9-1 with a headers exchange': amqpSender((queue) => ['amq.headers', '', { queue }]),
+  'AMQP 1.0': amqp10Sender(false),
+  async STOMP(t, { node }, queue, body) {
+    const stomp = await RawStompClient.connect(node.ports.stomp!);
+    t.after(() => stomp.destroy());
+    await stomp.request('SEND', { destination: `/amq/queue/${queue}` }, body);
+  },
+  async MQTT(t, { node }, queue, body) {
+    const client = await connectAsync(`mqtt://guest:guest@127.0.0.1:${node.ports.mqtt}`, { reconnectPeriod: 0 });
+    t.after(() => client.endAsync(true));
+    await client.publishAsync(queue, body, { qos: 1 });
+  },
+} satisfies Record<string, Send>;
+
+const LARGE_BODY = Buffer.alloc(1024 * KIB, 'x');
+
+/** Blocks the large queue, and sends it more messages than may wait. The small queue has room for such a message. */
+async function fillWaitingMemory(t: TestContext, world: World, send: Send, count: number) {
+  const { broker, channel, setFree } = world;
+  for (const queue of ['small', 'large']) {
+    await channel.bindQueue(queue, 'amq.topic', queue);
+    await channel.bindQueue(queue, 'amq.headers', '', { queue });
+  }
+  for (let i = 0; i < 20; i++) channel.sendToQueue('large', LARGE_BODY, PERSISTENT);
+  await channel.waitForConfirms();
+  Object.assign(broker.waitingMemory, { bytesMax: LARGE_BODY.length / 2 });
+  await setFree(100 * SHARED, 100 * LIMIT);
+  const held = () => [...broker.connections.all()].filter((it) => it.status().heldBy !== null).length;
+  const confirms: Promise<unknown>[] = [];
+  for (let i = 1; i <= count; i++) {
+    confirms.push(send(t, world, 'large', LARGE_BODY));
+    await eventually(i, async () => held());
+  }
+  return () => Promise.all([...confirms, setFree(PLENTY)]);
+}
+
+for (const [protocol, send, isTraced] of [
+  ...Object.entries<Send>(SENDERS),
+  ['MQTT in a traced vhost', SENDERS.MQTT, true] as const,
+]) {
+  test(`while blocked messages fill their memory, ${protocol} reads only large bodies for other queues`, async (t) => {
+    const world = await setUp(t);
+    const { broker, count, hideSpareMemory } = world;
+    if (isTraced) await new ApiClient(world.node.ports.management!).ok('PUT', '/api/vhosts/%2F', { tracing: true });
+    hideSpareMemory();
+    const endAlarm = await fillWaitingMemory(t, world, send, 6);
+    assert.ok(broker.waitingMemory.usedBytes + broker.clientMemory.bytes < 3 * LARGE_BODY.length);
+    await send(t, world, 'small', LARGE_BODY);
+    world.channel.sendToQueue('nowhere', LARGE_BODY);
+    await world.channel.waitForConfirms();
+    await endAlarm();
+    assert.deepEqual([await count('small'), await count('large')], [1, BACKLOG_COUNT + 20 + 6]);
   });
 }
+
+test('while blocked messages fill their memory, a stream with room gets a large message', async (t) => {
+  const world = await setUp(t);
+  const client = await RawStreamClient.connect(world.node.ports.stream!);
+  t.after(() => client.socket.destroy());
+  await client.createWithPublisher('results', 7);
+  world.hideSpareMemory();
+  const endAlarm = await fillWaitingMemory(t, world, SENDERS.STOMP, 2);
+  client.socket.write(publishFrame(7, 1, [message(LARGE_BODY.subarray(0, 900 * KIB))]));
+  await client.confirms(1);
+  await endAlarm();
+});
+
+test('while blocked messages fill their memory, a body with unknown queues uses the spare memory', async (t) => {
+  const world = await setUp(t);
+  const endAlarm = await fillWaitingMemory(t, world, SENDERS.STOMP, 2);
+  await amqp10Sender(true)(t, world, 'small', LARGE_BODY);
+  await endAlarm();
+});
 
 test('a transaction waits as a whole', async (t) => {
   const { node, setFree, count } = await setUp(t);

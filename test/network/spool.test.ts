@@ -90,7 +90,7 @@ function spoolWorld() {
       body.release();
     };
     const holder = new MemoryHolder(broker.clientMemory, vhost, { onMemoryRefused });
-    const body = new UnfinishedBody(spool, holder, { pause() {}, resume() {} }, name, parts);
+    const body = new UnfinishedBody(spool, holder, { pause() {}, resume() {}, mustWait: () => null }, name, parts);
     const sent: Buffer[] = [];
     return {
       body,
@@ -219,6 +219,24 @@ test('files that keep a partial disk alarm raised cost no connection during a me
   disk.capacityBytes = MB;
   await pass(5000);
   assert.deepEqual(events, []);
+});
+
+test('bodies with unknown queues go on while memory is spare, and its rest is for those that have passed before', async () => {
+  const { broker, memory, pass, events, upload } = spoolWorld();
+  Object.assign(broker.waitingMemory, { isFull: true, blockedCount: 1 });
+  const [worker, newcomer] = [upload('worker'), upload('newcomer')];
+  await worker.send(MB);
+  await worker.finish();
+  memory.roomBytes = 5 * MB;
+  await pass(50);
+  for (const one of [worker, newcomer]) await one.send(0.5 * MB);
+  assert.deepEqual([events, worker.body.state, newcomer.body.state], [['worker'], 'arriving', 'held']);
+  memory.collectEarly = () => {
+    memory.roomBytes = Infinity;
+    return 1;
+  };
+  await pass(1500);
+  assert.equal(newcomer.body.state, 'arriving');
 });
 
 test('a damaged file is not published', async () => {

@@ -20,7 +20,6 @@ import { CloseSearch } from '../../../proto/amqp091/close-search.ts';
 import { LazyMap } from '../../../proto/base/collections/lazy-map.ts';
 import type { AlarmBoard, AlarmListener } from '../../broker/alarms/alarm-board.ts';
 import type { PeerBlock } from '../../broker/alarms/peer-alarms.ts';
-import type { PublisherSink } from '../../broker/front-end/session.ts';
 import { type Prober, PublishWait } from '../../network/input/publish-wait.ts';
 import type { Connection } from './connection.ts';
 
@@ -40,8 +39,8 @@ export class AlarmBlocker implements AlarmListener, Prober {
   private readonly connection: Connection;
   private readonly board: AlarmBoard;
   private readonly publishWait: PublishWait;
-  /** The channels, open or closed, whose messages wait for a blocked queue. */
-  private readonly peerBlocks = new LazyMap<PublisherSink, { readonly block: PeerBlock; readonly mode: PublishMode }>();
+  /** The channels, open or closed, whose messages wait for a blocked queue, and the bodies that are held. */
+  private readonly peerBlocks = new LazyMap<object, { readonly block: PeerBlock; readonly mode: PublishMode }>();
   private isStopped = false;
   private isAlarmed = false;
   private isBlockedSaid = false;
@@ -103,10 +102,10 @@ export class AlarmBlocker implements AlarmListener, Prober {
     this.unblock(); // the client may have to answer connection.close
   }
 
-  onPeerBlock(channel: PublisherSink, block: PeerBlock | null, mode: PublishMode): void {
+  onPeerBlock(waiter: object, block: PeerBlock | null, mode: PublishMode): void {
     if (this.isStopped) return;
-    if (block === null) this.peerBlocks.delete(channel);
-    else this.peerBlocks.set(channel, { block, mode });
+    if (block === null) this.peerBlocks.delete(waiter);
+    else this.peerBlocks.set(waiter, { block, mode });
     this.onAlarm();
     if (block === null) return;
     // The client may send nothing more until it has its confirm.

@@ -24,7 +24,7 @@ import { MessageValidator } from '../../broker/publishing/message-validator.ts';
 import type { Queue } from '../../broker/queue/queue.ts';
 import { TRANSACTION_OPERATIONS_MAX } from '../../network/input/input-limits.ts';
 import { CachedRoute, RouteCache } from '../../network/input/route-cache.ts';
-import { UnfinishedBody } from '../../network/input/unfinished-body.ts';
+import { REASONS, UnfinishedBody, unlessRefused } from '../../network/input/unfinished-body.ts';
 import type { Channel } from '../channel/channel.ts';
 import { writeMessage } from '../delivery/content-writer.ts';
 import { connectionError, preconditionFailed } from '../method-errors.ts';
@@ -43,8 +43,7 @@ export const COMMITTED_BYTES_PER_TURN_MAX = 16 * 1024 * 1024;
 const TICKET_BYTES = 2;
 /** Size of the fields class, weight and body size, which come before the property flags. */
 const CONTENT_HEADER_BYTES = 12;
-/** The names of the headers CC and BCC both contain this. */
-const EXTRA_KEYS_NAME = Buffer.from('CC');
+const NO_BYTES = Buffer.alloc(0);
 
 export class ChannelPublish implements PublisherSink, ConfirmsOwner, HolderOwner {
   mode: 'plain' | 'confirm' | 'tx' = 'plain';
@@ -59,9 +58,6 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, HolderOwner
   /** Created for the first message whose frames do not arrive in one chunk. */
   private content: ContentAssembler | null = null;
   private body: UnfinishedBody | null = null;
-  /** Refers to the message in `content`. */
-  private mayHaveExtraKeys = false;
-  private isBlocked = false;
   private confirms: Confirms | null = null;
   /** Null unless a tx.commit is unanswered. */
   commit: Commit | null = null;
@@ -107,7 +103,6 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, HolderOwner
 
   onHeader(bytes: Buffer, start: number, end: number): void {
     const content = this.assembler();
-    this.mayHaveExtraKeys = bytes.subarray(start, end).includes(EXTRA_KEYS_NAME);
     if (content.onHeader(bytes, start, end)) this.publishGathered(content);
     else this.body!.setBytes(content.gatheredBytes);
   }
@@ -130,25 +125,26 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, HolderOwner
     const reader = {
       pause: host.pauseReading.bind(host),
       resume: host.resumeReading.bind(host),
-      mustWait: () => this.awaitQueues(),
+      mustWait: () => unlessRefused(AmqpError, () => this.wouldBlock(this.content!)),
+      onHeld: (isHeld: boolean) => this.onHeld(isHeld),
     };
     this.content = new ContentAssembler(host.maxMessageBytes, host.outbox.pool);
     this.body = new UnfinishedBody(host.context.spool, host.memory, reader, `body:${number}`, this.content);
     return this.content;
   }
 
-  /** Blocks the connection while the queues of the unfinished message have no room for it. See `BodyReader.mustWait`. */
-  private awaitQueues(): boolean | null {
-    if (this.isBlocked) return true;
-    if (this.mayHaveExtraKeys) return null;
-    const { args, bodyBytes } = this.content!;
-    try {
-      return this.publisher.awaitQueues?.(this.findRoute(args, 0, args.length).route, bodyBytes) ?? null;
-    } catch (error) {
-      // Expected: a refusal, or an open question to a backend. Both are handled when the message is complete.
-      if (error instanceof AmqpError || error instanceof Undecided) return null;
-      throw error;
-    }
+  private wouldBlock({ args, properties, bodyBytes }: ContentAssembler): boolean | null {
+    if (properties === null) return null;
+    const { route } = this.findRoute(args, 0, args.length);
+    const head = this.validator.admitParts(route.address, properties, NO_BYTES);
+    return this.publisher.wouldBlock?.(route, bodyBytes, head) ?? null;
+  }
+
+  private onHeld(isHeld: boolean): void {
+    const { alarmBlocker, context } = this.channel.host;
+    const { peerAlarms, clock } = context.broker;
+    const block = isHeld ? { what: peerAlarms.firstAlarm ?? REASONS.held, sinceMs: clock.wallMs() } : null;
+    alarmBlocker.onPeerBlock(this.body!, block, this.mode);
   }
 
   private publishGathered(content: ContentAssembler): void {
@@ -299,7 +295,6 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, HolderOwner
   }
 
   onBlocked(block: PeerBlock | null): void {
-    this.isBlocked = block !== null;
     if (block === null || !this.isClosed) this.channel.host.alarmBlocker.onPeerBlock(this, block, this.mode);
   }
 

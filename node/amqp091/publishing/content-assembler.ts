@@ -14,6 +14,7 @@
  */
 import { AmqpError, ReplyCode } from '../../../proto/amqp091/errors.ts';
 import { MethodId } from '../../../proto/amqp091/methods.generated.ts';
+import { ownBytes } from '../../../proto/base/bytes/copy-bytes.ts';
 import { NO_PARTS, partsOf } from '../../../proto/entry/message.ts';
 import { type BufferPool, PART_BUFFER_BYTES } from '../../network/output/buffer-pool.ts';
 import { unexpectedFrame } from '../method-errors.ts';
@@ -54,6 +55,7 @@ export class ContentAssembler {
   /** The collected bytes, without those that `takeParts` has returned. */
   gatheredBytes = 0;
   private hasGivenParts = false;
+  private givenProperties: Buffer | null = null;
   private readonly bodyBytesMax: number;
   private readonly pool: BufferPool;
   private propertiesBytes = 0;
@@ -72,6 +74,11 @@ export class ContentAssembler {
 
   get isTooLarge(): boolean {
     return this.bodyBytes > this.bodyBytesMax;
+  }
+
+  /** Those of the unfinished message. Null if they are large, and `takeParts` has returned them. */
+  get properties(): Buffer | null {
+    return this.hasGivenParts ? this.givenProperties : (this.parts[0] ?? this.part).subarray(0, this.propertiesBytes);
   }
 
   /** True if no reference to the buffers of body frames is kept. */
@@ -146,7 +153,9 @@ export class ContentAssembler {
 
   /** Gives away the properties and the part of the body that have arrived since the last call. */
   takeParts(): Buffer[] {
-    const { head, tail } = this.take();
+    const { head, propertiesEnd, tail } = this.take();
+    if (!this.hasGivenParts)
+      this.givenProperties = propertiesEnd > PART_BYTES_MIN ? null : ownBytes(head, 0, propertiesEnd);
     this.hasGivenParts = true;
     return [head, ...tail];
   }

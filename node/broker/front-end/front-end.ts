@@ -26,6 +26,7 @@ export interface BrokerForFrontEnds {
   readonly peerAlarms: PeerAlarms;
   /** The publishes that wait on this node. */
   readonly waitingMemory: {
+    readonly bytesMax: number;
     of(vhost: string): WaitingRoom;
   };
   readonly clientMemory: ClientMemory;

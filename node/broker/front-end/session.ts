@@ -166,10 +166,10 @@ export interface Publisher {
   /** Returns why a queue of the message is blocked, or null. */
   alarmFor(route: Route, message: Message): string | null;
   /**
-   * Blocks the publisher until the queues of a route take a message of this size, and returns whether it must wait.
-   * Returns null if the queues depend on the message.
+   * Returns whether a message of this size would wait for a blocked queue, or null if the queues depend on the message.
+   * @param head the message without its body, or null if only its route is known
    */
-  awaitQueues?(route: Route, bodyBytes: number): boolean | null;
+  wouldBlock?(route: Route, bodyBytes: number, head: Message | null): boolean | null;
   /**
    * Blocks the publisher of a transaction until the queues take its new message, and this node has room for the commit.
    * @param earlierBytes the result for its previous message

@@ -205,11 +205,11 @@ export class BrokerPublisher implements Publisher {
     return null;
   }
 
-  awaitQueues(route: PublisherRoute, bodyBytes: number): boolean | null {
-    const queues = route.lines?.map((it) => it.destination);
-    if (queues === undefined) return null;
-    // After a change of the topology, the caller asks again.
-    return this.writer.blockWhile(() => (this.isCurrent(route) ? this.alarmOf(queues, bodyBytes) : null));
+  wouldBlock(route: PublisherRoute, bodyBytes: number, head: Message | null): boolean | null {
+    const lines = head === null ? route.lines : route.linesFor(head);
+    const matches = lines === null ? this.walk(route, head) : null;
+    if (matches !== null && (head === null ? matches.isPerMessage : matches.fault !== null)) return null;
+    return this.alarmOf(matches?.queues ?? lines!.map((it) => it.destination), bodyBytes) !== null;
   }
 
   /** Other nodes need no room for the whole transaction, because they get its copies one by one. */
@@ -316,9 +316,16 @@ export class BrokerPublisher implements Publisher {
     return PublishResult.unroutable;
   }
 
-  private walk(route: PublisherRoute, message: Message): Matches {
+  private walk(route: PublisherRoute, message: Message | null): Matches {
     const { vhost, exchange, address, topic } = route;
-    return this.context.router.route(vhost, exchange, address.routingKey, message.extraRoutingKeys, message, topic);
+    return this.context.router.route(
+      vhost,
+      exchange,
+      address.routingKey,
+      message?.extraRoutingKeys ?? NO_KEYS,
+      message,
+      topic,
+    );
   }
 }
 

@@ -11,7 +11,7 @@ import type { ConnectionCounters } from '../../broker/front-end/front-end.ts';
 import type { ClientSocket, SocketListener } from '../client-socket.ts';
 import type { FrontEndContext } from '../front-end-context.ts';
 import { INPUT_BYTES_PER_TURN, ReadingGate, type ReadingGateOwner, type WaitReason } from './reading-gate.ts';
-import { type BodySource, REASONS, UnfinishedBody } from './unfinished-body.ts';
+import { type BodyReader, type BodySource, REASONS, UnfinishedBody } from './unfinished-body.ts';
 
 /** A parser that keeps its input while it is stopped. `push` and `resume` throw if the input is invalid or refused. */
 export interface ProtocolParser extends BodySource {
@@ -27,7 +27,7 @@ export interface ProtocolParser extends BodySource {
   resume(): void;
 }
 
-export interface InputOwner extends HolderOwner {
+export interface InputOwner extends HolderOwner, Pick<BodyReader, 'mustWait'> {
   readonly socket: ClientSocket;
   readonly counters: ConnectionCounters;
   fail(error: unknown): void;
@@ -190,7 +190,7 @@ export class ProtocolInput<Parser extends ProtocolParser> implements SocketListe
   }
 
   /** The socket pauses at once, because each further read would take memory. */
-  newBody(name: string, source: BodySource | null): UnfinishedBody {
+  newBody(name: string, source: BodySource | null, asked: Pick<BodyReader, 'mustWait'> = this.owner): UnfinishedBody {
     const pause = (reason: string, what: string): void => {
       this.pause(reason, what);
       this.setSocketPaused(true);
@@ -198,7 +198,7 @@ export class ProtocolInput<Parser extends ProtocolParser> implements SocketListe
     return new UnfinishedBody(
       this.context.spool,
       this.memory,
-      { pause, resume: (it) => this.resume(it) },
+      { pause, resume: (it) => this.resume(it), mustWait: (bytes) => asked.mustWait(bytes) },
       name,
       source,
     );

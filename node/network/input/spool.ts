@@ -10,13 +10,14 @@
  * if it hardly sends anything while others wait.
  *
  * A body is `held` while blocked messages use up the memory for waiting ones, because it would only join them. Its rest
- * stays with the client. A body goes on if its queues are known to take it.
+ * stays with the client. A body goes on if its queues take it. If they are not known yet, it goes on while the node has
+ * memory to spare. The last of that memory is for connections whose previous body has passed during this shortage.
  */
 import { errorText } from '../../../proto/base/text/error-text.ts';
 import { dueMs } from '../../../proto/base/time/clock.ts';
 import { delay, type TimerHandle, type Timers } from '../../base/timers.ts';
 import { LARGE_BYTES } from '../../broker/base/loans.ts';
-import type { Tenant } from '../../broker/front-end/client-memory.ts';
+import type { MemoryHolder, Tenant } from '../../broker/front-end/client-memory.ts';
 import type { BrokerForFrontEnds } from '../../broker/front-end/front-end.ts';
 import type { SpoolHandle } from './spool-file.ts';
 import { type BodyKeeper, SMALL_BYTES, type UnfinishedBody } from './unfinished-body.ts';
@@ -39,8 +40,8 @@ const DISK_CHECK_MS = 2000;
 /** The body that others wait for must grow by this much in this time. */
 const PROGRESS_BYTES = 128 * 1024;
 export const PROGRESS_MS = 10_000;
-/** Bodies with unknown queues may double the memory for waiting messages. Each may take this fraction of what is left. */
-const UNKNOWN_SHARE = 1 / 64;
+/** Time between two questions about the queues of a held body. */
+const HELD_CHECK_MS = 200;
 
 export interface SpoolHost {
   readonly broker: Pick<BrokerForFrontEnds, 'clock' | 'alarms' | 'clientMemory' | 'waitingMemory'>;
@@ -59,6 +60,8 @@ export class Spool implements BodyKeeper {
   private readonly complete = new Set<UnfinishedBody>();
   /** The body of each vhost that may grow in memory, with the time at which it last had `bytes`. */
   private readonly favoured = new Map<Tenant, { body: UnfinishedBody; bytes: number; sinceMs: number }>();
+  /** The connections whose last body was completed while blocked messages filled their memory. */
+  private readonly passed = new WeakSet<MemoryHolder>();
   /** One write runs at a time, so that the threads of Node.js stay free for the stores. */
   private writes: Promise<unknown> = Promise.resolve();
   private writingBytes = 0;
@@ -66,6 +69,10 @@ export class Spool implements BodyKeeper {
   /** Since when the first complete body waits for memory. */
   private shortSinceMs: number | null = null;
   private diskCheckMs = 0;
+  private heldCheckMs = 0;
+  private spareCheckMs = 0;
+  /** The free memory, read at most once in a tick. */
+  private roomBytes: number | null = null;
   private collectMs = 0;
   private garbageBytes = 0;
   private isFailing = false;
@@ -81,10 +88,26 @@ export class Spool implements BodyKeeper {
     if (body.state === 'arriving' && !this.hold(body) && !body.holder.hasSpareRoom) this.makeRoom(body);
   }
 
-  private mustHold({ holder, reader, bytes }: UnfinishedBody): boolean {
-    const waiting = this.host.broker.waitingMemory.of(holder.vhost);
-    if (waiting.blockedCount === 0 || !waiting.isFull || bytes <= SMALL_BYTES) return false;
-    return reader.mustWait?.() ?? bytes > UNKNOWN_SHARE * (waiting.freeBytes(2) - holder.tenant.input);
+  private isShort({ vhost }: MemoryHolder): boolean {
+    const waiting = this.host.broker.waitingMemory.of(vhost);
+    return waiting.blockedCount > 0 && waiting.isFull;
+  }
+
+  private mustHold(body: UnfinishedBody): boolean {
+    const { holder, reader, bytes } = body;
+    body.setHeld(bytes > SMALL_BYTES && this.isShort(holder) && (reader.mustWait(bytes) ?? !this.canSpare(body)));
+    return body.isHeld;
+  }
+
+  /** Returns whether the node could keep this body if its queues were blocked. */
+  private canSpare({ holder, bytes }: UnfinishedBody): boolean {
+    const { memory, broker } = this.host;
+    const neededBytes = bytes + (this.passed.has(holder) ? 0 : broker.waitingMemory.bytesMax);
+    this.roomBytes ??= memory.roomBytes;
+    if (this.roomBytes > COPY_FACTOR * neededBytes) return true;
+    if (broker.clock.monotonicMs() < this.spareCheckMs) return false;
+    this.spareCheckMs = broker.clock.monotonicMs() + SLOW_MS;
+    return this.hasRoomFor(neededBytes);
   }
 
   /** Returns false if the body may grow. */
@@ -103,6 +126,8 @@ export class Spool implements BodyKeeper {
 
   forget(body: UnfinishedBody): void {
     if (!this.bodies.delete(body)) return;
+    if (this.isShort(body.holder) && !body.isHeld) this.passed.add(body.holder);
+    else this.passed.delete(body.holder);
     this.complete.delete(body);
     this.endFavour(body);
   }
@@ -120,7 +145,9 @@ export class Spool implements BodyKeeper {
 
   private advance(nowMs: number): void {
     const { clientMemory, alarms } = this.host.broker;
-    this.timer = null;
+    this.timer = this.roomBytes = null;
+    const checksHeld = nowMs >= this.heldCheckMs;
+    if (checksHeld) this.heldCheckMs = nowMs + HELD_CHECK_MS;
     if (this.bodies.size > 0) this.wake(TICK_MS);
     if (alarms.reason?.includes('disk') === true) this.freeDisk(nowMs);
     if (alarms.reason === null && this.reading === null) this.readNext(nowMs);
@@ -129,8 +156,8 @@ export class Spool implements BodyKeeper {
       body.sinceMs ??= nowMs;
       const isSlow = nowMs - body.sinceMs > SLOW_MS && body.sourceBytes + body.partBytes > SMALL_BYTES;
       const isInTheWay = isSlow || (body.state === 'complete' && !body.holder.hasSpareRoom);
-      if (body.state === 'waiting' || body.state === 'held') this.goOnWaiting(body, nowMs);
-      else if (isMuch && isInTheWay && body !== this.reading) this.write(body);
+      if (body.state === 'waiting' || (body.state === 'held' && checksHeld)) this.goOnWaiting(body, nowMs);
+      else if (body.state !== 'held' && isMuch && isInTheWay && body !== this.reading) this.write(body);
     }
   }
 

@@ -4,6 +4,8 @@
  *
  *   [ in the file | parts of the file that are not written yet | in the source ]
  */
+import { Undecided } from '../../access/access.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
 import type { MemoryHolder } from '../../broker/front-end/client-memory.ts';
 import { SpoolFile } from './spool-file.ts';
 
@@ -19,8 +21,23 @@ export interface BodyKeeper {
 export interface BodyReader {
   pause(reason: string, what: string): void;
   resume(reason: string): void;
-  /** Returns whether the message would have to wait for its queues, or null if they are not known yet. */
-  mustWait?(): boolean | null;
+  /** Returns whether a message of this size would have to wait for its queues, or null if they are not known yet. */
+  mustWait(bytes: number): boolean | null;
+  onHeld?(isHeld: boolean): void;
+}
+
+/** Runs `ask` for `mustWait`. An error of the protocol, a refusal, or a question to a backend leaves the queues unknown. */
+export function unlessRefused(
+  ProtocolError: abstract new (...args: never[]) => Error,
+  ask: () => boolean | null,
+): boolean | null {
+  try {
+    return ask();
+  } catch (error) {
+    // Expected: these are handled when the message is complete.
+    if (error instanceof ProtocolError || error instanceof Refusal || error instanceof Undecided) return null;
+    throw error;
+  }
 }
 
 export interface BodySource {
@@ -37,6 +54,8 @@ export const REASONS = {
 
 export class UnfinishedBody {
   state: 'arriving' | keyof typeof REASONS = 'arriving';
+  /** True in the state `held`, and while a complete body stays in its file for the same reason. */
+  isHeld = false;
   file: SpoolFile | null = null;
   sourceBytes = 0;
   partBytes = 0;
@@ -93,6 +112,7 @@ export class UnfinishedBody {
     this.sourceBytes = this.partBytes = 0;
     this.file = this.sinceMs = this.onRead = null;
     this.spool.forget(this);
+    this.setHeld(false);
     this.enter('arriving');
   }
 
@@ -113,6 +133,12 @@ export class UnfinishedBody {
     this.partBytes -= bytes;
     this.holder.add('input', -bytes);
     this.holder.add('file', bytes);
+  }
+
+  setHeld(isHeld: boolean): void {
+    if (isHeld === this.isHeld) return;
+    this.isHeld = isHeld;
+    this.reader.onHeld?.(isHeld);
   }
 
   enter(state: UnfinishedBody['state']): void {

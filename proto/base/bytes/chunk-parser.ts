@@ -10,10 +10,13 @@
  *   backlog    chunks pushed while the parser is stopped; the front end limits them by `bufferedBytes`
  */
 import { BodyParts } from './body-parts.ts';
+import { ownBytes } from './copy-bytes.ts';
 
 const NO_BYTES: Buffer = Buffer.alloc(0);
 /** An incomplete packet gets a buffer of at most this many times the bytes that have arrived. */
 const GROWTH_FACTOR = 4;
+/** This much of a packet stays after `takeParts`, because it names the destination. */
+const HEAD_BYTES = 1024;
 
 export abstract class ChunkParser {
   protected segment = NO_BYTES;
@@ -24,6 +27,7 @@ export abstract class ChunkParser {
   gatheredBytes = 0;
   /** The bytes that it has returned. */
   private takenBytes = 0;
+  private takenHead = NO_BYTES;
   /** Replaces `gathered` after that, because a growing buffer would need several times the memory. */
   private rest: BodyParts | null = null;
   /** Size that both must reach before parsing can continue. */
@@ -50,8 +54,14 @@ export abstract class ChunkParser {
     return this.takenBytes > 0 && this.takenBytes + this.gatheredBytes === this.neededBytes;
   }
 
+  /** The beginning of the incomplete packet. */
+  get head(): Buffer {
+    return this.takenBytes > 0 ? this.takenHead : this.gathered.subarray(0, this.gatheredBytes);
+  }
+
   /** Gives away what has arrived of the incomplete packet. */
   takeParts(): Buffer[] {
+    this.takenHead = ownBytes(this.head.subarray(0, HEAD_BYTES));
     const parts = this.rest?.takeParts() ?? [this.gathered.subarray(0, this.gatheredBytes)];
     this.rest ??= new BodyParts();
     this.takenBytes += this.gatheredBytes;
@@ -63,6 +73,7 @@ export abstract class ChunkParser {
   /** @param packet all that was taken */
   restore(packet: Buffer): void {
     this.takenBytes = 0;
+    this.takenHead = NO_BYTES;
     this.rest = null;
     this.setSegment(packet);
   }

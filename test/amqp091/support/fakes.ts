@@ -343,6 +343,7 @@ export class FakeBroker implements BrokerForFrontEnds {
     isFull: false,
     isHalfFull: false,
     blockedCount: 0,
+    bytesMax: 4_000_000,
     freeBytes: () => 0,
     of: (): ReturnType<BrokerForFrontEnds['waitingMemory']['of']> => this.waitingMemory,
   };

@@ -10,7 +10,7 @@ test('back-pressure that began during an alarm is shown when the alarm has ended
   const alarms = new FakeAlarms();
   const broker = { alarms, clock: { wallMs: () => 7 }, peerAlarms: { unwatch() {} }, meters: { ofProtocol() {} } };
   const context = { node: { broker, timers: new FakeTimers() }, parts: { broker }, settings: { unconfirmedMax: 10 } };
-  const connection = { input: { endCause: null, pause() {} } };
+  const connection = { input: { endCause: null, bodyHeldBy: null, pause() {} } };
   const publishing = new Publishing({ context, connection } as unknown as Client);
   alarms.raise('low on disk');
   const ended = publishing.publish(1, Buffer.alloc(0), 0, 0);

@@ -197,6 +197,15 @@ export class Amqp10Client implements ClientConnection, AlarmListener {
     for (const session of this.sessions.values()) if (!session.isEnded) yield session;
   }
 
+  /** See `BodyReader`. The link of unparsed input is not known, so all links must agree. */
+  mustWait(bytes: number): boolean | null {
+    const answers = new Set<boolean | null>();
+    for (const link of this.links.values()) if (link instanceof PublishingLink) answers.add(link.mustWait(bytes));
+    const [first = null] = answers;
+    if (answers.size === 1 && first !== null) return first;
+    return bytes <= this.context.frameBytesMax ? false : null; // one frame names its link
+  }
+
   status(): ConnectionStatus {
     const { socket, outbox, frameBytesMax } = this.connection;
     const { node, settings } = this.context;

@@ -65,6 +65,10 @@ export class Amqp10Connection extends ProtocolConnection implements FrameSink {
     return this.refusalTimer !== null;
   }
 
+  mustWait(bytes: number): boolean | null {
+    return this.client?.mustWait(bytes) ?? null;
+  }
+
   onHeader(header: Buffer): void {
     this.handshake?.onHeader(header);
   }

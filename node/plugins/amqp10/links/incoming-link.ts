@@ -50,6 +50,11 @@ export abstract class IncomingLink extends Link {
   /** Returns the credit that the client should have, or 0 if it has to wait. */
   protected abstract wantedCredit(): number;
 
+  /** See `BodyReader`. Only the messages of a publishing link wait for queues. */
+  mustWait(_bytes: number): boolean | null {
+    return false;
+  }
+
   /** Hot path. */
   onTransfer(transfer: Transfer, { bytes, at, end }: ValueReader): void {
     if (this.unfinished === null) this.beginMessage(transfer);
@@ -114,7 +119,7 @@ export abstract class IncomingLink extends Link {
 
   private newMessage(deliveryId: number): UnfinishedMessage {
     const parts = new BodyParts();
-    const body = this.client.connection.input.newBody(`body:${this.session.number}:${this.handle}`, parts);
+    const body = this.client.connection.input.newBody(`body:${this.session.number}:${this.handle}`, parts, this);
     return { deliveryId, isSettled: false, parts, body };
   }
 

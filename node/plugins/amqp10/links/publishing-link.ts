@@ -21,6 +21,7 @@ import { type Publisher, type PublisherSink, PublishResult, type Route } from '.
 import { DeliveryTags } from '../../../network/consuming/delivery-tags.ts';
 import type { WaitReason } from '../../../network/input/reading-gate.ts';
 import { RouteMap } from '../../../network/input/route-cache.ts';
+import { unlessRefused } from '../../../network/input/unfinished-body.ts';
 import { expectedError } from '../conditions.ts';
 import { routeOfAddress } from '../nodes/addresses.ts';
 import { checkRoute, type openTarget } from '../nodes/termini.ts';
@@ -68,6 +69,13 @@ export class PublishingLink extends IncomingLink implements PublisherSink {
     const { heldBy } = this;
     if (heldBy !== null) this.client.surplus.add(payload.end - payload.at, heldBy.what);
     super.onTransfer(transfer, payload);
+  }
+
+  override mustWait(bytes: number): boolean | null {
+    const { exchange, routingKey } = this.target;
+    if (this.peerBlock !== null) return true;
+    if (exchange === null || routingKey === null) return null;
+    return unlessRefused(Amqp10Error, () => this.publisher.wouldBlock?.(this.routeOf(routingKey), bytes, null) ?? null);
   }
 
   onPublishDone(token: number, isAccepted: boolean): void {
@@ -165,6 +173,11 @@ export class PublishingLink extends IncomingLink implements PublisherSink {
     const key = exchange === null ? incoming.to() : (routingKey ?? incoming.subject() ?? '');
     if (key === null)
       throw new Amqp10Error('precondition-failed', "anonymous terminus requires 'to' address to be set");
+    return this.routeOf(key);
+  }
+
+  private routeOf(key: string): Route {
+    const { exchange } = this.target;
     const known = this.routes.get(key) ?? (this.last?.key === key ? this.last.route : undefined);
     if (known !== undefined && this.publisher.isCurrent(known)) return known;
     const names = exchange === null ? routeOfAddress(key) : { exchange, routingKey: key };

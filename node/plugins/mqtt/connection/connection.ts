@@ -83,6 +83,10 @@ export class MqttConnection extends ProtocolConnection implements PacketSink, Ne
     else throw new MqttError(ReasonCode.protocolError, 'AUTH is not allowed: CONNECT had no authentication method');
   }
 
+  mustWait(bytes: number): boolean | null {
+    return this.client?.publishing.mustWait(bytes) ?? null;
+  }
+
   private countPacket(): void {
     this.counters.receivedFrames++;
     this.input.gate.countFrame();

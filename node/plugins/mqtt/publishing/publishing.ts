@@ -18,6 +18,7 @@ import { Refusal } from '../../../broker/base/refusal.ts';
 import type { ChannelCounters } from '../../../broker/front-end/front-end.ts';
 import { type Publisher, type PublisherSink, PublishResult, type Route } from '../../../broker/front-end/session.ts';
 import { CHANNEL_NUMBER } from '../../../network/connection-status.ts';
+import { unlessRefused } from '../../../network/input/unfinished-body.ts';
 import type { MqttClient } from '../connection/client.ts';
 import { RECEIVE_MAXIMUM } from '../context.ts';
 import type { ExactlyOncePublishing } from '../interfaces/exactly-once.ts';
@@ -109,6 +110,16 @@ export class Publishing implements PublisherSink, RetainSink, ExactlyOncePublish
    */
   discard(view: PublishView): void {
     this.routes.ofPublish(view);
+  }
+
+  /** See `BodyReader`. */
+  mustWait(bytes: number): boolean | null {
+    if (this.peerBlock !== null) return true;
+    return unlessRefused(MqttError, () => {
+      const view = this.client.connection.input.parser.peekPublish();
+      const route = view && this.routes.peek(view);
+      return route && (this.publisher.wouldBlock?.(route, bytes, null) ?? null);
+    });
   }
 
   /** Checks a will like a publish. @throws MqttError, Refusal, Undecided */

@@ -42,12 +42,14 @@ export class TopicRoutes {
   /** Hot path. @throws MqttError, Refusal, Undecided */
   ofPublish(view: PublishView): TopicRoute {
     const found = view.topicAlias === 0 ? this.byBytes(view) : this.byAlias(view);
-    if (!this.publisher.isCurrent(found.route)) {
-      found.route = this.checkedRoute(found.route.address.routingKey, found.routedTopic);
-      this.cache.add(found);
-    }
-    this.last = found.route;
+    this.last = this.currentRoute(found);
     return found;
+  }
+
+  /** Like `ofPublish`, but defines no alias, because earlier publishes may still wait. Null for an unknown alias. */
+  peek(view: PublishView): Route | null {
+    const found = view.topicEnd > view.topicStart ? this.byBytes(view) : this.aliases.get(view.topicAlias);
+    return found === undefined ? null : this.currentRoute(found);
   }
 
   /** @throws MqttError, Refusal, Undecided */
@@ -82,6 +84,14 @@ export class TopicRoutes {
 
   close(): void {
     this.cache.clear();
+  }
+
+  private currentRoute(found: TopicRoute): Route {
+    if (!this.publisher.isCurrent(found.route)) {
+      found.route = this.checkedRoute(found.route.address.routingKey, found.routedTopic);
+      this.cache.add(found);
+    }
+    return found.route;
   }
 
   private byBytes({ bytes, topicStart, topicEnd }: PublishView): TopicRoute {

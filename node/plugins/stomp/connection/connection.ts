@@ -47,6 +47,10 @@ export class StompConnection extends ProtocolConnection implements FrameSink, Ne
 
   // Input.
 
+  mustWait(bytes: number): boolean | null {
+    return this.client?.publishing.mustWait(this.input.parser.head, bytes) ?? null;
+  }
+
   /** Hot path. */
   onFrame(head: FrameHead, bytes: Buffer, start: number, end: number): void {
     this.counters.receivedFrames++;

@@ -8,6 +8,7 @@
 import { renewOwnBytes } from '../../../../proto/base/bytes/copy-bytes.ts';
 import { LazySet } from '../../../../proto/base/collections/lazy-map.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
+import { StompError } from '../../../../proto/stomp/errors.ts';
 import type { FrameHead } from '../../../../proto/stomp/frame-head.ts';
 import type { AlarmListener } from '../../../broker/alarms/alarm-board.ts';
 import type { PeerBlock } from '../../../broker/alarms/peer-alarms.ts';
@@ -17,6 +18,7 @@ import { MessageValidator } from '../../../broker/publishing/message-validator.t
 import { CHANNEL_NUMBER } from '../../../network/connection-status.ts';
 import { type Prober, PublishWait } from '../../../network/input/publish-wait.ts';
 import { RouteMap } from '../../../network/input/route-cache.ts';
+import { unlessRefused } from '../../../network/input/unfinished-body.ts';
 import type { StompClient } from '../connection/client.ts';
 import { subscribeToReplies } from '../delivery/subscribing.ts';
 import { type Destination, parseDestination, TEMP_QUEUE_PREFIX } from '../mapping/destination.ts';
@@ -71,6 +73,17 @@ export class Publishing implements PublisherSink, AlarmListener, Prober {
   send(head: FrameHead, bytes: Buffer, start: number, end: number): Promise<void> | null {
     const obstacle = this.whenUnblocked() ?? this.prepare(head) ?? this.trySend(head.headers, bytes, start, end);
     return obstacle === null ? null : this.sendAfter(obstacle, head, bytes, start, end);
+  }
+
+  /** See `BodyReader`. @param head that of the unfinished frame */
+  mustWait(head: FrameHead | null, bytes: number): boolean | null {
+    if (this.peerBlock !== null) return true;
+    if (head?.command !== 'SEND') return null;
+    return unlessRefused(StompError, () => {
+      const route = this.routeOf(this.targetOf(head.headers.get('destination')));
+      const message = this.validator.admitParts(route.address, propertiesOf(head.headers, null), NO_BYTES);
+      return this.publisher.wouldBlock?.(route, Math.max(bytes, head.contentLength), message) ?? null;
+    });
   }
 
   /** An ACK waits behind a blocked SEND without a receipt, which a restart would lose unnoticed. */

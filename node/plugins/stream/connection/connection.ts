@@ -23,6 +23,8 @@ import { SlowRequests, subscriptionIdOf } from './slow-requests.ts';
 const REQUEST_BYTES_MAX = 1024 * 1024;
 /** Room for the other fields of a Publish with the largest message. */
 const PUBLISH_FIELDS_BYTES = 64 * 1024;
+/** Offsets in a frame: size, key, version, and in Publish the id of the publisher. */
+const [KEY_AT, PUBLISHER_ID_AT] = [4, 8];
 /** A client is considered dead after this many heartbeat intervals without input. */
 const SILENT_INTERVALS_MAX = 3;
 /** Maximum number of refusals that are logged for one connection. */
@@ -71,6 +73,12 @@ export class Connection extends ProtocolConnection implements FrameSink {
   }
 
   // Input.
+
+  mustWait(): boolean | null {
+    const { head } = this.input.parser;
+    if (head.length <= PUBLISHER_ID_AT || head.readUInt16BE(KEY_AT) !== Key.publish) return null;
+    return this.client?.publishing.mustWait(head[PUBLISHER_ID_AT]!) ?? null;
+  }
 
   /** Hot path. */
   onFrame(key: number, version: number, bytes: Buffer, start: number, end: number): void {

@@ -57,7 +57,7 @@ export class Publishing implements AlarmListener, PeerAlarmWatcher, Prober {
 
   /** The alarm or back-pressure for which the input waits. */
   get heldBy(): WaitReason | null {
-    return this.publishWait.heldBy ?? this.throttle;
+    return this.publishWait.heldBy ?? this.throttle ?? this.client.connection.input.bodyHeldBy;
   }
 
   /** @throws StreamError, Refusal */
@@ -184,6 +184,12 @@ export class Publishing implements AlarmListener, PeerAlarmWatcher, Prober {
   close(): void {
     for (const publisher of this.publishers.values()) publisher.close();
     this.unblock();
+  }
+
+  /** See `BodyReader`. */
+  mustWait(publisherId: number): boolean {
+    const publisher = this.publishers.get(publisherId);
+    return publisher !== undefined && this.peerAlarmOf(publisher.stream) !== null;
   }
 
   onAlarm(reason: string | null): void {
