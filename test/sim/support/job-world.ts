@@ -71,6 +71,7 @@ export class JobWorld extends BrokerWorld {
   private readonly returns = new Map<string, Return[]>();
   private readonly deliveryCounts = new Map<string, number>();
   private readonly startedJobs = new Set<Job>();
+  private readonly receivedJobs = new Set<Job>();
   /** By queue and key. */
   private readonly holds = new Map<string, Hold>();
 
@@ -150,6 +151,9 @@ export class JobWorld extends BrokerWorld {
     leader.settle = (holder, epoch, position, outcome, ...rest) => {
       const item = leader.unsettled.holder(holder)?.items.get(position) ?? null;
       const deliveryCount = (item?.deliveryCount ?? 0) + 1;
+      // A delivery that a broken link has swallowed needs no mark.
+      const lost = outcome === SettleOutcome.lost && item?.message ? this.jobOf(item.message) : null;
+      if (lost !== null && !this.receivedJobs.has(lost)) this.startedJobs.delete(lost);
       settle(holder, epoch, position, outcome, ...rest);
       if (outcome !== SettleOutcome.requeue || item?.deliveryCount !== deliveryCount) return;
       if (deliveryCount > DELIVERY_LIMIT) return;
@@ -174,6 +178,7 @@ export class JobWorld extends BrokerWorld {
   /** Records a delivery that has reached a worker. */
   onWorkerDelivery(connection: SimConnection, message: Message, position: number): Hold {
     const job = this.jobOf(message);
+    this.receivedJobs.add(job);
     const hold = { connection, job, sinceMs: this.nowMs, isOver: false };
     const other = this.holds.get(`${job.queue} ${job.key}`);
     this.holds.set(`${job.queue} ${job.key}`, hold);
