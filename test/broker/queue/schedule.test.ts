@@ -164,7 +164,9 @@ test('length limits count scheduled messages, and drop-head takes ready ones bef
 
 test('after a drop-head, messages that are due earlier are still read many at a time', () => {
   const turnsAfter = (dropCount: number): number => {
-    const jobs = new Jobs({ 'max-length': 500 }, roomy(40_000)).plan(many(500 + dropCount), HOUR_MS);
+    const jobs = new Jobs({ 'max-length': 500 }, roomy(40_000)).plan(many(500), HOUR_MS);
+    // The job that the limit drops leaves room for one more in the window.
+    if (dropCount > 0) jobs.plan('dropped', HOUR_MS - 1);
     jobs.setPolicy(null).plan(many(500), 2000).consume({ isAutoAck: true });
     const turn = mock.method(jobs, 'turn');
     assert.equal(jobs.pass(2000).got(), many(500));

@@ -61,6 +61,8 @@ export class Schedule extends PositionList {
   private readonly soon = new DueHeap();
   /** The positions in `soon`. */
   private readonly expected = new Set<number>();
+  /** No message in `soon` is due later. */
+  private lastSoonMs = 0;
   /** The first due time that the heaps have left out. The lane is read again before it. */
   private omittedMs = NEVER;
   private isScanning = false;
@@ -145,10 +147,13 @@ export class Schedule extends PositionList {
     for (;;) {
       const next = later.precedes(near) ? later : near;
       const { dueMs, position } = next;
-      if (next.length === 0 || dueMs > untilMs + SOON_MS || !(this.hasRoom || next.precedes(soon))) break;
+      if (next.length === 0 || dueMs > untilMs + SOON_MS) break;
+      const isInTheWay = !this.hasRoom && this.lastSoonMs > dueMs + SOON_MS;
+      if (!(isInTheWay || this.hasRoom || next.precedes(soon))) break;
       next.shift();
       if (!positions.has(position)) continue;
-      if (!this.hasRoom) this.putBack();
+      if (isInTheWay) this.putBack();
+      this.lastSoonMs = soon.length === 0 ? dueMs : Math.max(this.lastSoonMs, dueMs);
       soon.push(dueMs, position);
       this.expected.add(position);
       this.contents.traffic.onSkipped();
