@@ -71,6 +71,7 @@ export class PluginRoute implements api.Route {
 
   get body(): Buffer {
     if (this.#body !== null) return this.#body;
+    this.#current().hasReadBody = true;
     const message = this.#readContent();
     const parts = message === null ? [] : message.bodyParts();
     this.#body = Buffer.concat(parts);

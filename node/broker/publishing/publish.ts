@@ -208,7 +208,8 @@ export class BrokerPublisher implements Publisher {
   wouldBlock(route: PublisherRoute, bodyBytes: number, head: Message | null): boolean | null {
     const lines = head === null ? route.lines : route.linesFor(head);
     const matches = lines === null ? this.walk(route, head) : null;
-    if (matches !== null && (head === null ? matches.isPerMessage : matches.fault !== null)) return null;
+    if (matches !== null && (head === null ? matches.isPerMessage : matches.fault !== null || matches.hasReadBody))
+      return null;
     return this.alarmOf(matches?.queues ?? lines!.map((it) => it.destination), bodyBytes) !== null;
   }
 

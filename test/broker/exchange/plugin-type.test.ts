@@ -58,6 +58,17 @@ test('match is called once for a message, and sees its keys, headers, properties
   assert.equal(String(world.lastSent?.body()), 'text');
 });
 
+test('the queues of an unfinished message are unknown if match reads the body', async () => {
+  const answers: unknown[] = [];
+  for (const part of ['headers', 'body'] as const) {
+    const [{ publisher }] = await worldWith(typeWith((...args) => [args[1][part], takeAll(...args)]));
+    const route = publisher.route('x', 'k');
+    assert.ok(!(route instanceof Refusal));
+    answers.push(publisher.wouldBlock!(route, 1e6, message('x', 'k', { body: '' })));
+  }
+  assert.deepEqual(answers, [false, null]);
+});
+
 test('a route is cached only if the table allows it and match uses neither the message nor chance', async () => {
   const cases: readonly [what: string, isCacheable: boolean, use: Match, callsForThree: number][] = [
     ['the default', false, () => {}, 3],
