@@ -110,7 +110,7 @@ export class ReadGuard {
   private readonly guards: ReadGuards;
   private readonly onOpen: () => void;
   private checkedPeriod: number;
-  private isChecking = false;
+  private state: 'idle' | 'checking' | 'closed' = 'idle';
 
   constructor(guards: ReadGuards, checks: () => Iterable<ReadCheck>, onOpen: () => void) {
     this.guards = guards;
@@ -121,26 +121,33 @@ export class ReadGuard {
 
   /** Returns whether a message may be delivered now. Hot path. */
   admits(): boolean {
-    if (!this.isChecking && this.checkedPeriod !== this.guards.period) this.startCheck();
-    return !this.isChecking || !this.guards.holding.has(this);
+    if (this.state === 'idle' && this.checkedPeriod !== this.guards.period) this.startCheck();
+    return this.state === 'idle' || !this.guards.holding.has(this);
+  }
+
+  /** False if a delivery would have to wait for a check. */
+  get isCurrent(): boolean {
+    return this.guards.period - this.checkedPeriod <= 1;
   }
 
   onChecked(period: number): void {
+    if (this.state === 'closed') return; // the checks of a consumer that has ended ask nothing
     this.checkedPeriod = period;
-    this.isChecking = false;
+    this.state = 'idle';
     this.progress = null;
     this.open();
   }
 
   /** Call it when the consumer ends. */
   close(): void {
+    this.state = 'closed';
     this.guards.line.delete(this);
     this.open();
   }
 
   private startCheck(): void {
-    this.isChecking = true;
-    if (this.guards.period - this.checkedPeriod > 1) this.guards.holding.add(this);
+    this.state = 'checking';
+    if (!this.isCurrent) this.guards.holding.add(this);
     this.guards.enqueue(this);
   }
 

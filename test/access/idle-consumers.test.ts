@@ -136,6 +136,21 @@ describe('with a login server', { concurrency: true }, () => {
     });
   }
 
+  test('an UNSUBSCRIBE behind an ACK passes no message to a revoked user', async (t) => {
+    const { server, ports, operator, queue, publish } = await start(t);
+    await queue('q');
+    const stomp = await RawStompClient.connect(ports.stomp!, { login: 'anna', passcode: 'pw' });
+    await stomp.request('SUBSCRIBE', { id: 1, destination: '/amq/queue/q', ack: 'client', 'prefetch-count': 1 });
+    await publish('read');
+    const { headers } = await stomp.next('MESSAGE');
+    server.answer = () => 'deny';
+    await idle();
+    await publish('private');
+    stomp.socket.write(`ACK\nid:${headers['ack']}\n\n\0UNSUBSCRIBE\nid:1\nreceipt:end\n\n\0`);
+    await stomp.next('RECEIPT');
+    await eventually(1, async () => (await operator.checkQueue('q')).messageCount);
+  });
+
   test('a cancel returns the message that waits for the server to its queue', async (t) => {
     const { server, operator, queue, publish, channel } = await start(t);
     await queue('q');

@@ -66,10 +66,12 @@ export class GuardedSink implements ConsumerSink {
     deliveryCount: number,
     failedCount?: number,
   ): void {
-    if (this.held === null && (this.subscription.isEnded || this.guard.admits())) {
+    const { isEnded } = this.subscription;
+    if (this.held === null && (isEnded ? this.guard.isCurrent : this.guard.admits())) {
       this.subscription.onDelivery(holder, epoch, position, message, isRedelivered, deliveryCount, failedCount);
       this.settlePassed(holder, epoch, position);
-    } else this.holdDelivery(holder, epoch, position, message, isRedelivered, deliveryCount, failedCount);
+    } else if (isEnded) this.giveBack(holder, epoch, position);
+    else this.holdDelivery(holder, epoch, position, message, isRedelivered, deliveryCount, failedCount);
   }
 
   onAbsorbed(holder: HolderId): void {
@@ -125,18 +127,20 @@ export class GuardedSink implements ConsumerSink {
     if (subscription.request.isAutoAck) subscription.queue.settle(holder, epoch, position, SettleOutcome.accept);
   }
 
+  /** To a stream, any outcome would mean that the consumer has got the message. */
+  private giveBack(holder: HolderId, epoch: number, position: number): void {
+    const { queue } = this.subscription;
+    if (!isStream(queue)) queue.settle(holder, epoch, position, SettleOutcome.unsent);
+  }
+
   private holdDelivery(...delivery: Parameters<ConsumerSink['onDelivery']>): void {
     delivery[3].own();
     this.held ??= new RingQueue();
     this.held.push(() => {
       const [holder, epoch, position] = delivery;
-      const { subscription } = this;
-      if (this.isReading) {
-        subscription.onDelivery(...delivery);
-        this.settlePassed(holder, epoch, position);
-        // To a stream, any outcome would mean that the consumer has got the message.
-      } else if (!isStream(subscription.queue))
-        subscription.queue.settle(holder, epoch, position, SettleOutcome.unsent);
+      if (!this.isReading) return this.giveBack(holder, epoch, position);
+      this.subscription.onDelivery(...delivery);
+      this.settlePassed(holder, epoch, position);
     });
     this.subscription.updateFlow();
   }
