@@ -70,7 +70,7 @@ export interface ScanAnswer {
   readonly waitingCount: number;
   /** The part of `until` that was ready when the scan began. Later messages waited for their commit. */
   readonly readyUntil?: number;
-  /** Two tokens that change whenever a consumer returns a message. Version 0.16.0 has none. */
+  /** Two tokens, START.UNMARKED.ALL, that count the returns of messages. Version 0.16.0 has none. */
   readonly returns?: { readonly before: string; readonly after: string };
   readonly next: Place | null;
 }
@@ -138,7 +138,7 @@ export class LeaderReads {
     }
     if (queue === null || queue.isOpening) return null;
     if (question.type === 'scan') {
-      const token = (): string => `${this.startId}.${queue.counters.returned}`;
+      const token = (): string => `${this.startId}.${queue.counters.returnedUnmarked}.${queue.counters.returned}`;
       const before = token();
       const answer = await (question.from.lane === RUNNING.lane ? scanRunning : scan)(queue, question);
       return answer && { ...answer, returns: { before, after: token() } };

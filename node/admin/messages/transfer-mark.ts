@@ -5,7 +5,7 @@
  *   QUEUE-EPOCH-END-LANE.FIRST.LAST   a count has ended early; one range for each lane in which it found messages
  *
  * Both may end with `_COUNT.RETURNS`: the number of counted messages, and the queue's token of returns. A dry run does not
- * count unacknowledged messages. If one of them is ready now, it is marked as redelivered, and the token has changed.
+ * count unacknowledged messages. If one of them is ready now, the token has changed, and tells whether it is marked as redelivered.
  *
  * It names the epoch, because the next leader may give a position to a new message.
  */
@@ -13,7 +13,7 @@ import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { preconditionFailed } from '../../broker/base/refusal.ts';
 import type { Place } from '../../broker/queue/inspection/browser.ts';
 
-const MARK = /^(\d+-\d+-\d{1,14}(?:-\d{1,3}(?:\.\d{1,14}){2}){0,256})(?:_(\d{1,14})\.([\da-f.]{1,32}))?$/;
+const MARK = /^(\d+-\d+-\d{1,14}(?:-\d{1,3}(?:\.\d{1,14}){2}){0,256})(?:_(\d{1,14})\.([\da-f.]{1,40}))?$/;
 
 export type Ranges = Map<number, readonly [first: number, last: number]>;
 

@@ -105,7 +105,8 @@ export class Transfer {
       }
       const marked = answer.messages.filter(({ id }) => includes(this.mark!, placeOf(id)));
       const hasReturns = this.mark.counted !== null && this.mark.counted.returns !== answer.returns?.after;
-      const messages = marked.filter(({ isRedelivered }) => !(hasReturns && isRedelivered));
+      const areMarked = this.mark.counted?.returns.split('.')[1] === answer.returns?.after.split('.')[1];
+      const messages = marked.filter(({ isRedelivered }) => !hasReturns || (areMarked && !isRedelivered));
       for (const { lane, position } of messages.map(({ id }) => placeOf(id)))
         ranges.set(lane, [ranges.get(lane)?.[0] ?? position, position]);
       sparedCount += marked.length - messages.length;
@@ -120,7 +121,7 @@ export class Transfer {
     }
     if (status.state === 'blocked') return 'cancelled';
     if (sparedCount > 0 && status.matched < Math.min(totalMax, this.mark!.counted!.count)) {
-      const left = `left ${count(sparedCount, 'redelivered message')} alone, which may have returned after the count`;
+      const left = `left ${count(sparedCount, 'message')} alone, which may have returned after the count`;
       throw preconditionFailed(
         `${left}: count again, and pause the queue first if its consumers keep returning messages`,
       );

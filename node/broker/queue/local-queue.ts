@@ -415,6 +415,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
       if (isLost ? this.unsettled.isOvertaken(held, position) : held.sink === null) item.isRedelivered = true;
       if (isLost || outcome === SettleOutcome.unsent) this.contents.lanes.requeue(item);
       else this.contents.requeuer.giveBack(item, consumer?.request ?? null, cause, change);
+      if (!item.isRedelivered) this.counters.returnedUnmarked++;
       this.contents.eviction.limitReturned();
     }
   }

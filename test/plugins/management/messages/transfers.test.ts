@@ -2,8 +2,11 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { KEPT_COUNT_MAX, RUNNING_COUNT_MAX } from '../../../../node/admin/messages/transfers.ts';
+import { SettleOutcome } from '../../../../node/broker/queue/queue.ts';
 import type { StartNodeOptions } from '../../../../node/index.ts';
+import { FakeConsumer, SUBSCRIBE_DEFAULTS } from '../../../support/queues/test-bench.ts';
 import { temporaryFolder } from '../../../support/temporary-folder.ts';
+import { waitFor } from '../../../support/wait-for.ts';
 import {
   addUser,
   drain,
@@ -165,4 +168,19 @@ test('transfers wait during an alarm and can be cancelled; their number is limit
   assert.equal((await channel.checkQueue('to')).messageCount, RUNNING_COUNT_MAX - 1);
   for (const _ of numbers(KEPT_COUNT_MAX)) await transfer(api, 'delete', 'from', { ids: [] });
   assert.equal((await api.ok('GET', '/api/transfers/%2F')).length, KEPT_COUNT_MAX);
+});
+
+test('a deletion leaves an uncounted message that has returned without the mark of a redelivery', async (context) => {
+  const { api, parts } = await start(context, 3);
+  const { broker } = parts;
+  const { queue } = broker.topology.vhosts.get('/')!.queues.get('from')!;
+  const [consumer, holder, unheard] = [new FakeConsumer(), broker.nextHolderId(), { onQueueReply() {} }];
+  queue.subscribe({ ...SUBSCRIBE_DEFAULTS, holder, prefetch: 1 }, consumer, unheard, 1);
+  await waitFor(() => consumer.deliveries.length > 0);
+  const { matched, until } = await transfer(api, 'delete', 'from', { count: 3, dry_run: true });
+  const { epoch, position } = consumer.deliveries[0]!;
+  queue.cancel(holder, unheard, 2);
+  queue.settle(holder, epoch, position, SettleOutcome.unsent);
+  const { state } = await transfer(api, 'delete', 'from', { count: 3, until });
+  assert.deepEqual([matched, state, await peekTexts(api, 'from')], [2, 'failed', numbers(3)]);
 });
