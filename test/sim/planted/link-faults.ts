@@ -5,7 +5,7 @@ export const LINK_FAULTS: readonly PlantedFault[] = [
   {
     name: 'an id is sent only for equal bytes, not for an equal hash',
     file: 'cluster/transport/peer/piece-cache.ts',
-    from: 'known?.memory.subarray(-known.length).equals(bytes) === true',
+    from: 'known !== undefined && isEqual(known.memory.subarray(-known.length), bytes)',
     to: 'known !== undefined',
     by: { test: 'cluster/transport/pieces.test.ts' },
   },
