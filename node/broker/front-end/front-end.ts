@@ -16,7 +16,6 @@ interface WaitingRoom {
   readonly isFull: boolean;
   readonly isHalfFull: boolean;
   readonly blockedCount: number;
-  freeBytes(fraction: number): number;
 }
 
 export interface BrokerForFrontEnds {

@@ -300,12 +300,11 @@ export class QueueWriter implements LineOwner, Flushable, DeadlineItem, PeerAlar
     this.context.turn.markDirty(this);
   }
 
-  /** Blocks the publisher until `reason` returns null, for messages that do not wait in a line. Returns whether it did. */
-  blockWhile(reason: () => string | null): boolean {
-    if (reason() === null) return false;
+  /** Blocks the publisher until `reason` returns null, for messages that do not wait in a line. */
+  blockWhile(reason: () => string | null): void {
+    if (reason() === null) return;
     this.reason = reason;
     this.reportBlock();
-    return true;
   }
 
   admits(line: PublishLine, { bodyBytes }: Message): boolean {
