@@ -17,11 +17,11 @@ import { type ReferenceBounds, VALUE_BYTES_MIN } from './references.ts';
 /** Returns the value of each key, or null if it has no row. A lost value is empty. */
 export type Lookup = (keys: readonly Buffer[]) => Promise<(Buffer | null)[]>;
 
-/** What is known about the bytes of a piece. */
+/** The results that all queues with the same piece reuse: its checksum, its id, and its last comparison. */
 interface Facts {
   readonly checksum: number;
   id?: string;
-  /** The `changes` of its id when it was equal to the stored piece. */
+  /** The value in `changes` when the piece was found equal to the stored one. A later change voids that comparison. */
   equalAt?: number;
 }
 
@@ -88,10 +88,8 @@ export class SharedPieces implements PieceSharing {
     const held = await this.find(names, copyKeyOf, (key, value) => readShare(key, value)?.id ?? null);
     const heldIds = new Set(held.values().filter((id) => id !== null));
     for (const id of heldIds) changes[slotOf(id)]!++;
-    const isCompared = ({ facts }: Offer): boolean => facts.equalAt === changes[slotOf(facts.id!)];
-    const stored = new Map<string, Buffer | null>(
-      offers.filter(isCompared).map(({ facts, piece }) => [facts.id!, piece]),
-    );
+    const compared = offers.filter(({ facts }) => facts.equalAt === changes[slotOf(facts.id!)]);
+    const stored = new Map<string, Buffer | null>(compared.map(({ facts, piece }) => [facts.id!, piece]));
     const counted = ids.union(heldIds);
     const [read, counts] = await Promise.all([
       this.find(ids.difference(stored), pieceKey, readPiece),
@@ -101,7 +99,7 @@ export class SharedPieces implements PieceSharing {
     // Without its count, a piece stays until a repair has counted its shares.
     for (const id of counted) if (!counts.has(id)) counts.set(id, ids.has(id) && !stored.has(id) ? 0 : Infinity);
     const added = new Map<string, Buffer>();
-    const equal = new Set(offers.filter(isCompared).map(({ facts }) => facts));
+    const equal = new Set(compared.map(({ facts }) => facts));
     for (let i = 0, { length } = batch; i < length; i++) {
       const [key, offer] = [batch.keys[i]!, offered.get(i)];
       this.bounds.noteRemoval(key, batch.values[i]!);

@@ -111,7 +111,7 @@ export class GuardedSink implements ConsumerSink {
     await new Promise<void>((resolve) => (this.onPassed = resolve));
   }
 
-  /** Gives what it holds back to the queue. Call it when the queue has been told of the end. */
+  /** Returns the held deliveries to the queue. Call it after `queue.cancel` or `queue.release`. */
   close(): void {
     this.guard.close();
   }
