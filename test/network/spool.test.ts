@@ -239,6 +239,21 @@ test('bodies with unknown queues go on while memory is spare, and its rest is fo
   assert.equal(newcomer.body.state, 'arriving');
 });
 
+test('a complete body is held in its file like an unfinished one', async () => {
+  const { broker, memory, pass, events, upload } = spoolWorld();
+  const one = upload('one');
+  await one.send(3 * MB);
+  Object.assign(broker.waitingMemory, { isFull: true, blockedCount: 1 });
+  memory.roomBytes = 5 * MB;
+  void one.finish();
+  await pass(5000);
+  assert.deepEqual([events, one.body.state], [[], 'held']);
+  Object.assign(broker.waitingMemory, { blockedCount: 0 });
+  memory.roomBytes = Infinity;
+  await pass(300);
+  assert.deepEqual(events, ['one']);
+});
+
 test('a damaged file is not published', async () => {
   const { disk, pass, events, upload } = spoolWorld();
   const one = upload('one');

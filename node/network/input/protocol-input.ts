@@ -178,7 +178,7 @@ export class ProtocolInput<Parser extends ProtocolParser> implements SocketListe
     if (parser.gatheredBytes > 0 && !this.gate.isLoggingIn) this.packet ??= this.newBody('packet', parser);
     const { packet } = this;
     if (!parser.awaitsRestore) packet?.setBytes(parser.gatheredBytes);
-    else if (packet!.state !== 'complete') void packet!.readBack().then((whole) => whole && parser.restore(whole));
+    else if (packet!.onRead === null) void packet!.readBack().then((whole) => whole && parser.restore(whole));
     const addedBytes = parser.bufferedBytes - (packet?.bytes ?? 0) - this.unparsedBytes;
     this.unparsedBytes += addedBytes;
     this.count(addedBytes);

@@ -2,16 +2,16 @@
  * Keeps the bodies that arrive in pieces within the share of their vhost. Beyond it, a body goes to a temporary file. When
  * it is complete, it is read back as memory allows, one at a time and by turns of the vhosts. Nothing is reserved.
  *
- *   arriving --> writing --> arriving --> complete        the connection is read only in `arriving`
+ *   arriving --> writing --> arriving --> complete <--> held        the connection is read only in `arriving`
  *          \---> waiting --/
  *           \--> held ----/
  *
  * A body is `waiting` if it can get no file. One connection of each vhost may then finish a body in memory. It is closed
  * if it hardly sends anything while others wait.
  *
- * A body is `held` while blocked messages use up the memory for waiting ones, because it would only join them. Its rest
- * stays with the client. A body goes on if its queues take it. If they are not known yet, it goes on while the node has
- * memory to spare. The last of that memory is for connections whose previous body has passed during this shortage.
+ * A large body is `held` while blocked messages use up the memory for waiting ones, because it would only join them. It
+ * stays with the client, or in its file. It goes on if its queues take it. If they are not known yet, it goes on while the
+ * node has memory to spare. The last of that memory is for connections whose previous body has passed during this shortage.
  */
 import { errorText } from '../../../proto/base/text/error-text.ts';
 import { dueMs } from '../../../proto/base/time/clock.ts';
@@ -93,12 +93,6 @@ export class Spool implements BodyKeeper {
     return waiting.blockedCount > 0 && waiting.isFull;
   }
 
-  private mustHold(body: UnfinishedBody): boolean {
-    const { holder, reader, bytes } = body;
-    body.setHeld(bytes > SMALL_BYTES && this.isShort(holder) && (reader.mustWait(bytes) ?? !this.canSpare(body)));
-    return body.isHeld;
-  }
-
   /** Returns whether the node could keep this body if its queues were blocked. */
   private canSpare({ holder, bytes }: UnfinishedBody): boolean {
     const { memory, broker } = this.host;
@@ -110,9 +104,11 @@ export class Spool implements BodyKeeper {
     return this.hasRoomFor(neededBytes);
   }
 
-  /** Returns false if the body may grow. */
+  /** Returns false if the body may go on. */
   private hold(body: UnfinishedBody): boolean {
-    if (!this.mustHold(body)) return false;
+    const { holder, reader, bytes } = body;
+    if (bytes <= SMALL_BYTES || !this.isShort(holder)) return false;
+    if (!(reader.mustWait(bytes) ?? !this.canSpare(body))) return false;
     this.endFavour(body);
     body.enter('held');
     return true;
@@ -126,7 +122,7 @@ export class Spool implements BodyKeeper {
 
   forget(body: UnfinishedBody): void {
     if (!this.bodies.delete(body)) return;
-    if (this.isShort(body.holder) && !body.isHeld) this.passed.add(body.holder);
+    if (this.isShort(body.holder) && body.state !== 'held') this.passed.add(body.holder);
     else this.passed.delete(body.holder);
     this.complete.delete(body);
     this.endFavour(body);
@@ -172,7 +168,8 @@ export class Spool implements BodyKeeper {
 
   private goOnWaiting(body: UnfinishedBody, nowMs: number): void {
     if (this.hold(body)) return;
-    if (body.holder.hasSpareRoom) body.enter('arriving');
+    if (this.complete.has(body)) body.enter('complete');
+    else if (body.holder.hasSpareRoom) body.enter('arriving');
     else this.makeRoom(body);
     const favoured = this.favoured.get(body.holder.tenant);
     if (body.state !== 'waiting' || favoured === undefined) return;
@@ -224,7 +221,7 @@ export class Spool implements BodyKeeper {
   /** Reads the first body that fits, of those that are first in their vhost. */
   private readNext(nowMs: number): void {
     const tenants = new Set<Tenant>();
-    const ready = [...this.complete].filter((body) => !this.mustHold(body));
+    const ready = [...this.complete].filter((body) => body.state === 'complete' && !this.hold(body));
     this.shortSinceMs = ready.length === 0 ? null : (this.shortSinceMs ?? nowMs);
     const unwrittenBytes = this.writingBytes + (this.host.disk?.unwrittenBytes ?? 0);
     for (const body of ready) {

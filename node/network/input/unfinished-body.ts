@@ -54,13 +54,12 @@ export const REASONS = {
 
 export class UnfinishedBody {
   state: 'arriving' | keyof typeof REASONS = 'arriving';
-  /** True in the state `held`, and while a complete body stays in its file for the same reason. */
-  isHeld = false;
   file: SpoolFile | null = null;
   sourceBytes = 0;
   partBytes = 0;
   /** When the spool has first seen the bytes in the source. */
   sinceMs: number | null = null;
+  /** Null until the body is complete. */
   onRead: ((whole: Buffer | null) => void) | null = null;
   readonly holder: MemoryHolder;
   readonly source: BodySource | null;
@@ -112,7 +111,6 @@ export class UnfinishedBody {
     this.sourceBytes = this.partBytes = 0;
     this.file = this.sinceMs = this.onRead = null;
     this.spool.forget(this);
-    this.setHeld(false);
     this.enter('arriving');
   }
 
@@ -135,16 +133,12 @@ export class UnfinishedBody {
     this.holder.add('file', bytes);
   }
 
-  setHeld(isHeld: boolean): void {
-    if (isHeld === this.isHeld) return;
-    this.isHeld = isHeld;
-    this.reader.onHeld?.(isHeld);
-  }
-
   enter(state: UnfinishedBody['state']): void {
-    if (state === this.state) return;
-    if (this.state !== 'arriving') this.reader.resume(this.name);
+    const before = this.state;
+    if (state === before) return;
+    if (before !== 'arriving') this.reader.resume(this.name);
     this.state = state;
     if (state !== 'arriving') this.reader.pause(this.name, REASONS[state]);
+    if (state === 'held' || before === 'held') this.reader.onHeld?.(state === 'held');
   }
 }
