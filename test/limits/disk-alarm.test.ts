@@ -10,6 +10,7 @@ import { connect } from 'amqplib';
 import { connectAsync } from 'mqtt';
 import rhea from 'rhea';
 import type { DiskReader } from '../../node/alarms/disk-monitor.ts';
+import type { ConnectionStatus } from '../../node/broker/front-end/front-end.ts';
 import { startNode } from '../../node/index.ts';
 import type { Operable } from '../../node/wiring/node-options.ts';
 import { messagesPath } from '../plugins/management/messages/support.ts';
@@ -18,6 +19,7 @@ import { LOCAL } from '../plugins/shovel/support.ts';
 import { message, publishFrame, RawStreamClient } from '../plugins/stream/raw-client.ts';
 import { connect as rawConnect } from '../support/raw-client/connect.ts';
 import { RawStompClient } from '../support/stomp/client.ts';
+import { openWebSocket } from '../support/stomp/websocket.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 import { eventually } from '../support/wait-for.ts';
 
@@ -40,6 +42,7 @@ async function setUp(t: TestContext, dataDir = temporaryFolder('disk-alarm')) {
     config: {
       'disk_free_limit.absolute': String(LIMIT),
       'stomp.listeners.tcp.default': '0',
+      'web_stomp.tcp.port': '0',
       'mqtt.listeners.tcp.default': '0',
       'stream.listeners.tcp.default': '0',
       'management.tcp.port': '0',
@@ -289,7 +292,8 @@ async function fillWaitingMemory(t: TestContext, world: World, send: Send, count
   await channel.waitForConfirms();
   Object.assign(broker.waitingMemory, { bytesMax: LARGE_BODY.length / 2 });
   await setFree(100 * SHARED, 100 * LIMIT);
-  const held = () => [...broker.connections.all()].filter((it) => it.status().heldBy !== null).length;
+  const isBlocked = ({ state, heldBy }: ConnectionStatus) => state === 'blocked' && heldBy !== null;
+  const held = () => [...broker.connections.all()].map((it) => it.status()).filter(isBlocked).length;
   const confirms: Promise<unknown>[] = [];
   for (let i = 1; i <= count; i++) {
     confirms.push(send(t, world, 'large', LARGE_BODY));
@@ -335,6 +339,32 @@ test('while blocked messages fill their memory, a body with unknown queues uses 
   await amqp10Sender(true)(t, world, 'small', LARGE_BODY);
   await endAlarm();
 });
+
+/** The node reads the WebSocket message in two parts. */
+const webStompSender: Send = async (t, { node }, queue, body) => {
+  const { webSocket, stream } = await openWebSocket(`ws://127.0.0.1:${node.ports.webStomp}/ws`);
+  const stomp = await RawStompClient.connect(stream);
+  t.after(() => stomp.destroy());
+  webSocket.send(`SEND\ndestination:/amq/queue/${queue}\nreceipt:1\n\n${body}`, { fin: false });
+  webSocket.ping();
+  await once(webSocket, 'pong');
+  webSocket.send('\0');
+  await stomp.next('RECEIPT');
+};
+
+for (const [name, send] of [
+  ['a WebSocket', webStompSender],
+  ['an anonymous link', amqp10Sender(true)],
+] as const) {
+  test(`without spare memory, ${name} is blocked by a large message, and passes on a small one`, async (t) => {
+    const world = await setUp(t);
+    world.hideSpareMemory();
+    const endAlarm = await fillWaitingMemory(t, world, send, 4);
+    await send(t, world, 'small', LARGE_BODY.subarray(0, 31 * KIB));
+    await endAlarm();
+    assert.deepEqual([await world.count('small'), await world.count('large')], [1, BACKLOG_COUNT + 20 + 4]);
+  });
+}
 
 test('a transaction waits as a whole', async (t) => {
   const { node, setFree, count } = await setUp(t);

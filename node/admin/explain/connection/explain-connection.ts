@@ -102,7 +102,6 @@ function adviceFor(heldBy: string): string {
   if (heldBy.includes('a queue') || heldBy.includes('back-pressure'))
     return 'The queue takes messages more slowly than they are published. Use explain queue for it.';
   if (heldBy.includes('does not read')) return 'Check whether the application is stopped or busy, and its network.';
-  if (heldBy.includes('blocked messages')) return 'Use explain cluster to find out why these are blocked.';
   if (heldBy.includes('unconfirmed')) return 'Use explain queue for the queues that it publishes to.';
   return 'It continues by itself. If this takes long, check the log of the node.';
 }

@@ -209,7 +209,8 @@ export class Amqp10Client implements ClientConnection, AlarmListener {
   status(): ConnectionStatus {
     const { socket, outbox, frameBytesMax } = this.connection;
     const { node, settings } = this.context;
-    let heldBy = this.connection.input.bodyHeldBy;
+    const { bodyHeldBy } = this.connection.input;
+    let heldBy = bodyHeldBy;
     let peerBlock: ConnectionStatus['heldBy'] = null;
     for (const link of this.links.values()) {
       if (!(link instanceof PublishingLink)) continue;
@@ -219,7 +220,7 @@ export class Amqp10Client implements ClientConnection, AlarmListener {
     return connectionStatus(this, socket, {
       protocol: socket.isWebSocket === true ? 'Web AMQP 1-0' : 'AMQP 1-0',
       authMechanism: this.mechanism,
-      state: runningState(node.broker.alarms.reason !== null || peerBlock !== null, heldBy !== null),
+      state: runningState((node.broker.alarms.reason ?? peerBlock ?? bodyHeldBy) !== null, heldBy !== null),
       heldBy: peerBlock ?? heldBy,
       heartbeatSeconds: node.settings.heartbeatSeconds,
       frameMax: frameBytesMax,

@@ -176,10 +176,10 @@ export class MqttClient extends SingleChannelClient implements SessionClient, Ex
 
   protected describe(): OwnStatus {
     const { connection, terms } = this;
-    const { peerBlock } = this.publishing;
-    const heldBy = peerBlock ?? this.requests.publishWait.heldBy ?? connection.input.bodyHeldBy;
+    const block = this.publishing.peerBlock ?? connection.input.bodyHeldBy;
+    const heldBy = block ?? this.requests.publishWait.heldBy;
     const isRunning = connection.state === 'running';
-    const hasAlarm = this.context.node.broker.alarms.reason !== null || peerBlock !== null;
+    const hasAlarm = this.context.node.broker.alarms.reason !== null || block !== null;
     const subscriptions = () => (connection.state === 'running' ? [...this.session.subscriptions()] : []);
     return {
       protocol: `${connection.socket.isWebSocket === true ? 'Web MQTT' : 'MQTT'} ${VERSION_NAMES[terms.version]}`,

@@ -154,12 +154,12 @@ export class StompClient extends SingleChannelClient {
   protected describe(): OwnStatus {
     const { connection, terms } = this;
     const { node, settings } = this.context;
-    const { peerBlock } = this.publishing;
-    const heldBy = peerBlock ?? this.publishing.publishWait.heldBy ?? connection.input.bodyHeldBy;
+    const block = this.publishing.peerBlock ?? connection.input.bodyHeldBy;
+    const heldBy = block ?? this.publishing.publishWait.heldBy;
     return {
       protocol: `${connection.socket.isWebSocket === true ? 'Web STOMP' : 'STOMP'} ${terms.version}`,
       authMechanism: this.mechanism,
-      state: runningState(node.broker.alarms.reason !== null || peerBlock !== null, heldBy !== null),
+      state: runningState(node.broker.alarms.reason !== null || block !== null, heldBy !== null),
       heldBy,
       heartbeatSeconds: Math.ceil(Math.max(terms.sendMs, terms.receiveMs) / 1000),
       frameMax: settings.frameBytesMax,

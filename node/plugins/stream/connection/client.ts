@@ -144,12 +144,13 @@ export class Client extends SingleChannelClient {
   }
 
   protected describe(): OwnStatus {
-    const { handshake, outbox } = this.connection;
+    const { handshake, input, outbox } = this.connection;
     const { heldBy, isBlocked, publishers } = this.publishing;
+    const hasAlarm = this.context.node.broker.alarms.reason !== null || isBlocked || input.bodyHeldBy !== null;
     return {
       protocol: PROTOCOL,
       authMechanism: handshake.mechanism,
-      state: runningState(this.context.node.broker.alarms.reason !== null || isBlocked, heldBy !== null),
+      state: runningState(hasAlarm, heldBy !== null),
       heldBy,
       heartbeatSeconds: handshake.heartbeatSeconds,
       frameMax: handshake.frameMax,
