@@ -138,6 +138,19 @@ test('text and oversized messages close the WebSocket with their codes', async (
   assert.deepEqual(chunks, []);
 });
 
+test('the discarded rest of an oversized message does not count as memory', async (context) => {
+  const { open } = await startPort(context);
+  const { client, socket } = await open();
+  const counts: number[] = [];
+  const onBuffered = (bytes: number): void => void counts.push(bytes);
+  const closed = Promise.withResolvers<string>();
+  socket.listen({ onData: ignore, borrow: () => false, onEnd: ignore, onClosed: closed.resolve, onBuffered });
+  socket.onLoggedIn?.();
+  client.send(Buffer.alloc(4 * ENDPOINT.messageBytesMax));
+  assert.match(await closed.promise, /payload/);
+  assert.ok(Math.max(...counts) < ENDPOINT.messageBytesMax);
+});
+
 test('a large message is read only after the login, and not during a pause', async (context) => {
   const { open, chunks } = await startPort(context);
   const { client, socket, tcp } = await open();

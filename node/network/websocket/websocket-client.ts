@@ -146,10 +146,11 @@ export class WebSocketClient extends SocketTransport implements ClientSocket {
     const { webSocket, socket } = this;
     const unmasker = new Unmasker();
     // These two listeners run before and after `ws` has parsed the chunk.
-    socket.prependListener('data', (chunk: Buffer) => {
+    const onChunk = (chunk: Buffer): void => {
       this.bufferedBytes += chunk.length;
       unmasker.push(chunk);
-    });
+    };
+    socket.prependListener('data', onChunk);
     socket.on('data', (chunk: Buffer) => {
       if (this.allowedBytes !== Infinity) this.allow(this.allowedBytes - chunk.length);
       this.listener?.onBuffered?.(this.bufferedBytes);
@@ -167,7 +168,9 @@ export class WebSocketClient extends SocketTransport implements ClientSocket {
     webSocket.on('message', (data: Buffer, isBinary) => this.onMessage(data, isBinary));
     webSocket.on('ping', (data) => this.onPing(data));
     webSocket.on('error', (error) => {
-      this.cause = error.message; // an invalid frame: 'close' follows
+      // After an invalid frame, `ws` discards the input until 'close'.
+      this.cause = error.message;
+      socket.off('data', onChunk);
     });
     webSocket.on('close', () => {
       this.leave();
