@@ -4,6 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from '../../../cluster/metadata/commands.ts';
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import { BEHAVIOUR_PARAMETER } from '../../../cluster/metadata/quorum-behaviour.ts';
+import { errorText } from '../../../proto/base/text/error-text.ts';
 import { propose } from '../../admin/metadata-proposer.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { OperationCall } from '../../plugin-api/index.ts';
@@ -12,10 +13,10 @@ import { closeSource, lastNotes, type Released, release, reopenSource } from './
 import { accessTo, type Checked, check, type Given, type GivenUrls, type Report } from './check.ts';
 import { Copy } from './copy.ts';
 import { Ender, type Ending, type EndRequest, type Left } from './ending.ts';
-import type { SourceCluster } from './failover.ts';
+import { addressesOf, type SourceCluster } from './failover.ts';
 import { type Item, itemsOf, typeOf } from './items.ts';
 import { limitsOf, OTHER_LIMITS, OTHER_LIMITS_REMEDY } from './limits.ts';
-import { clusterOf, hostOfNode, isSameCluster } from './nodes.ts';
+import { clusterOf, greetingOf, hostOfNode, isSameCluster } from './nodes.ts';
 import {
   type Access,
   allStored,
@@ -41,6 +42,9 @@ const WAIT_MS = 2000;
 const FORCED_MS = 10_000;
 /** An operation must end within 30 s. */
 const CALL_MS = 27_000;
+const LAST_RESORT = 'If you cannot change that broker, stop it: --force then leaves its messages there.';
+const NO_REDELIVERY =
+  'With their delivery limit of 0, these queues would drop what their consumers hold. Raise it, or stop the consumers.';
 const NOTHING: Left = { applications: [], waiting: [], unknown: [], advice: [] };
 const PLAIN: Wish = { side: 'warren', isOrdered: true, isForced: false, delayQueues: [] };
 
@@ -132,7 +136,10 @@ export class Steps {
       rows.filter(({ kind, id }) => stored(view, kind, id)).map(({ kind, id }) => storing(kind, id, null)),
     );
     const checked = await check(node, this.sourceAt(access), access);
-    checkLimits(checked.limits, OTHER_LIMITS_REMEDY);
+    refuseLoss(
+      checked.limits.map(({ text }) => text),
+      `${OTHER_LIMITS} ${OTHER_LIMITS_REMEDY}`,
+    );
     await this.copy(this.sourceAt(access), access, checked);
     await this.store([storing('cluster', '', cluster)]);
     if (setsBehaviour(checked.behaviour, view)) {
@@ -240,11 +247,19 @@ export class Steps {
     const wasClosed = request.isClosing && isClosed();
     if (wasClosed) await closeSource(node, source, ender.vhosts());
     else await reopenSource(node, source).catch(tolerated);
-    const prepared = await this.prepare(request, source, access, ender).catch(tolerated);
+    let isUnchecked = false;
+    const prepared = await this.prepare(request, source, access, ender).catch(async (error: unknown) => {
+      tolerated(error);
+      isUnchecked = request.side === 'warren';
+      if (isUnchecked) await checkMayLeave(source, request, errorText(error));
+      return null;
+    });
     if (prepared?.refusal && !request.isForced) return prepared.refusal;
-    await this.storeWishes(request, ender.vhosts(), prepared?.delayQueues ?? []);
+    // Unchecked limits could drop the moved messages, so none moves, even if the old broker returns meanwhile.
+    if (!isUnchecked) await this.storeWishes(request, ender.vhosts(), prepared?.delayQueues ?? []);
     const before = await ender.inTasks();
-    const endMs = Math.min(performance.now() + (request.isForced ? FORCED_MS : WAIT_MS), lastMs);
+    const waitMs = isUnchecked ? 0 : request.isForced ? FORCED_MS : WAIT_MS;
+    const endMs = Math.min(performance.now() + waitMs, lastMs);
     let now = before;
     for (; !now.isIdle && performance.now() < endMs; now = await ender.inTasks()) await delay(POLL_MS);
     const isStalled = request.isForced && now.messages >= before.messages && now.moved === before.moved;
@@ -293,10 +308,10 @@ export class Steps {
     }
     const checked = await check(node, source, access);
     const due = turning();
-    checkLimits(
-      checked.limits.filter(({ vhost }) => due.has(vhost)),
-      `${OTHER_LIMITS_REMEDY} If you cannot change that broker, stop it: --force then leaves its messages there.`,
-    );
+    const isDue = ({ vhost }: { vhost: string }): boolean => due.has(vhost);
+    const limited = checked.limits.filter(isDue).map(({ text }) => text);
+    refuseLoss(limited, `${OTHER_LIMITS} ${OTHER_LIMITS_REMEDY} ${LAST_RESORT}`);
+    refuseLoss(checked.live.filter(isDue).filter(dropsUnacknowledged).map(quotedName), NO_REDELIVERY);
     await this.copy(source, access, checked);
     const [vhosts, clients] = [turning(), await ender.clients()];
     const own = <Each extends { vhost: string }>(all: readonly Each[]) => all.filter(({ vhost }) => vhosts.has(vhost));
@@ -309,9 +324,6 @@ export class Steps {
         problem ? `${name} (user '${user}'): ${problem}` : [],
       ),
       ...own(this.withOtherPolicy(checked)).flatMap(({ isTie, text }) => (isTie ? `${text}: equal priorities` : [])),
-      ...live
-        .filter(dropsUnacknowledged)
-        .map((it) => `${quotedName(it)} would drop what its consumers hold: raise its delivery limit of 0`),
       ...live
         .filter(({ state = '' }) => UNAVAILABLE.includes(state))
         .map((it) => `${quotedName(it)} ${it.state === 'minority' ? 'has no majority' : `is ${it.state}`}`),
@@ -359,12 +371,23 @@ export class Steps {
   }
 }
 
-/** @throws AdminRefusal, which `--force` does not tolerate: other limits could drop the moved messages */
-function checkLimits(limits: Checked['limits'], remedy: string): void {
-  if (limits.length === 0) return;
-  const names = limits.slice(0, NAMES_MAX).map(({ text }) => text);
-  const more = limits.length > NAMES_MAX ? ` and ${limits.length - NAMES_MAX} more` : '';
-  throw new AdminRefusal('invalid', `${names.join(', ')}${more}: ${OTHER_LIMITS} ${remedy}`);
+/** @throws AdminRefusal, which `--force` does not tolerate: it may leave messages behind, but not drop them */
+function refuseLoss(queues: readonly string[], reason: string): void {
+  if (queues.length === 0) return;
+  const more = queues.length > NAMES_MAX ? ` and ${queues.length - NAMES_MAX} more` : '';
+  throw new AdminRefusal('invalid', `${queues.slice(0, NAMES_MAX).join(', ')}${more}: ${reason}`);
+}
+
+/** An old broker that cannot be checked is left only when it is gone, and then as a whole. @throws MigrationFault */
+async function checkMayLeave(source: Source, { vhost }: EndRequest, fault: string): Promise<void> {
+  const { amqp, nodes } = source.targets!;
+  const greetings = addressesOf(amqp, 'amqp', nodes).map(({ url }) => greetingOf(source, url).catch(() => null));
+  if ((await Promise.all(greetings)).some((it) => it !== null && !it.isOwn)) {
+    throw new MigrationFault(
+      `${fault} The old broker still runs, and unchecked limits could drop messages. ${LAST_RESORT}`,
+    );
+  }
+  if (vhost !== null) throw new MigrationFault(`${fault} To end the migration without the old broker, omit -p.`);
 }
 
 function isCopyOf(vhost: string, policy: string): (item: Item) => boolean {

@@ -23,6 +23,8 @@ export interface OldNode {
 
 export interface OldCluster extends ApiNode {
   readonly nodes: readonly OldNode[];
+  /** The API answers this path with status 500. */
+  failingPath: string | null;
   /** Set by a test to change an answer of the API. */
   // biome-ignore lint/suspicious/noExplicitAny: JSON of the API
   edit(path: string, json: any): void;
@@ -42,7 +44,7 @@ export async function listen(t: TestContext, server: Server, host = '127.0.0.1',
 export async function startOldCluster(t: TestContext, name = 'old', options: StartNodeOptions = {}) {
   const old = await startApiNode(t, { mqtt: true, ...options, config: { cluster_name: name, ...options.config } });
   const nodes: OldNode[] = [];
-  const cluster: OldCluster = { ...old, nodes, edit: () => {} };
+  const cluster: OldCluster = { ...old, nodes, failingPath: null, edit: () => {} };
   for (const index of [1, 2, 3]) {
     const isAnswering = (socket: Socket): boolean => {
       node.connections++;
@@ -77,6 +79,7 @@ export async function startOldCluster(t: TestContext, name = 'old', options: Sta
           );
         json = { ...json, node: node.name, listeners };
       }
+      if (path === cluster.failingPath) status = 500;
       cluster.edit(path, json);
       response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(json));
     });

@@ -8,13 +8,14 @@ import amqp from 'amqplib';
 import mqtt from 'mqtt';
 import { runCli } from '../../../node/cli/run.ts';
 import { world } from '../../../node/host/warrenctl.ts';
+import { dropsUnacknowledged } from '../../../node/plugins/migration/review.ts';
 import { warrenctl } from '../../support/broker/warrenctl.ts';
-import { longTest } from '../../support/case-count.ts';
 import { RawStompClient } from '../../support/stomp/client.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { eventually, waitFor } from '../../support/wait-for.ts';
 import { type ApiNode, startApiNode } from '../management/support/api.ts';
 import { amqpLogin } from './logins.ts';
+import { startOldCluster } from './old-cluster.ts';
 import { startPair } from './relay-pair.ts';
 
 const JOBS = '/api/queues/%2F/jobs';
@@ -203,12 +204,52 @@ test('finish --force refuses a policy that would give a queue other limits, and 
   assert.deepEqual([await countOf(old), await warren.api.ok('GET', '/api/operator-policies')], [3, []]);
 });
 
-longTest('finish --force ends a migration whose old broker is gone, whatever its policies were', async (t) => {
-  const { old, control } = await migrating(t);
+test('finish --force moves nothing while the limits of a running old broker cannot be read', async (t) => {
+  const old = await startOldCluster(t);
+  const warren = await startApiNode(t);
+  const step = (input: object) => warren.api.request('POST', '/api/operations/migration_step', input);
+  const limit = (length: number) =>
+    old.api.ok('PUT', '/api/policies/%2F/p', { pattern: '^jobs$', definition: { 'max-length': length } });
+  await old.api.ok('PUT', JOBS, {});
+  await old.api.ok('POST', '/api/bindings/%2F/e/amq.direct/q/jobs', { routing_key: 'job' });
+  await limit(1);
+  await step({ step: 'start', url: old.nodes[0]!.url });
+  await limit(5);
+  for (let n = 0; n < 3; n++) await old.api.ok('POST', PUBLISH, MESSAGE);
+  const finish = async () => (await step({ step: 'finish', force: true })).text;
+  old.failingPath = 'definitions';
+  const answer = await finish();
+  assert.deepEqual([await countOf(old), await countOf(warren)], [3, 3], 'Warren shows the count of the old broker');
+  assert.match(answer, /status 500.*stop it/);
+  old.failingPath = null;
+  await eventually(true, async () => /"ended"/.test(await finish()));
+  assert.deepEqual([await countOf(old), await countOf(warren)], [0, 3]);
+});
+
+test('finish --force does not close a consumer whose messages a delivery limit of 0 would drop', async (t) => {
+  const { warren, old, control } = await migrating(t);
+  const connection = (await amqp.connect(warren.amqpUrl)).on('error', () => {});
+  const channel = await connection.createChannel();
+  await channel.assertQueue('once', { arguments: { 'x-queue-type': 'quorum', 'x-delivery-limit': 0 } });
+  channel.sendToQueue('once', Buffer.from('x'));
+  const held = await new Promise<amqp.Message>((resolve) => void channel.consume('once', (it) => resolve(it!)));
+  const inUse = async () => (await old.api.ok('GET', '/api/queues')).some(dropsUnacknowledged);
+  await eventually(true, inUse);
+  await assert.rejects(control('migrate', 'finish', '--force'), /'once'.*delivery limit of 0/);
+  channel.ack(held);
+  await channel.close();
+  await eventually(false, inUse);
+  assert.match(await control('migrate', 'finish', '--force'), /The migration has ended/);
+});
+
+test('finish --force ends a migration whose old broker is gone, whatever its policies were', async (t) => {
+  const { warren, old, control } = await migrating(t);
   await old.api.ok('PUT', '/api/operator-policies/%2F/mixed', MIXED);
   await assert.rejects(control('migrate', 'finish'), /would get other limits/);
   await old.node.stop();
-  assert.match(await control('migrate', 'finish', '--force'), /The migration has ended/);
+  await assert.rejects(control('migrate', 'finish', '--force', '-p', '/'), /omit -p/);
+  assert.match(await control('migrate', 'finish', '--force'), /The migration has ended.*Unknown, so messages/s);
+  await LOGINS['amqp']!(warren);
 });
 
 test('a backup of a relayed vhost does not succeed, and a restore into it is refused', async (t) => {
