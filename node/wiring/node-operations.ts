@@ -175,6 +175,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
       hashingAlgorithm: config.values.passwordHashing,
       defaults: vhostDefaults,
       limits: config.values,
+      tasks: () => operations.tasks,
       problemOf: (parameter) => operations.parameters.problemOf(parameter),
     }),
     explain,

@@ -25,6 +25,7 @@ import type { Expander, VhostDefaults } from '../defaults/vhost-defaults.ts';
 import { replyTo } from '../metadata-proposer.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
 import type { ImportPreview } from '../previews/preview.ts';
+import type { TaskOperations } from '../task-operations.ts';
 import { mirrorLossOf } from '../vhosts/named-nodes.ts';
 import { policyWarnings } from '../vhosts/policy-warnings.ts';
 import { checkVhostMax } from '../vhosts/vhost-max.ts';
@@ -83,6 +84,7 @@ export interface DefinitionParts {
   /** The rest is absent while the node starts. */
   readonly limits?: NodeLimits;
   readonly objects?: ObjectOperations;
+  tasks?(): TaskOperations;
   /** Checks a parameter for a preview. */
   problemOf?(parameter: ParameterDefinition): string | null;
 }
@@ -180,19 +182,20 @@ export class DefinitionOperations {
     const { changes, after } = await runInSlices(previewChanges(before, items));
     const warnings = await runInSlices(this.warningsOf(items, after));
     const preview = { changes, skipped, ...(warnings.length > 0 && { warnings }) };
-    const changed = changes.filter(({ kind }) => kind === 'policy' || kind === 'operator_policy');
+    const changed = changes.filter(({ kind }) => ['policy', 'operator_policy', 'parameter'].includes(kind));
     const vhosts = new Set(
-      changed.map((policy) => policy.vhost ?? '').filter((name) => before.get('vhosts', name) !== null),
+      changed.map(({ vhost }) => vhost ?? '').filter((name) => before.get('vhosts', name) !== null),
     );
-    if (vhosts.size === 0 || this.parts.objects === undefined) return preview;
+    const [objects, tasks] = [this.parts.objects, this.parts.tasks?.()];
+    if (vhosts.size === 0 || objects === undefined || tasks === undefined) return preview;
     const { previewImportedPolicies } = await import('../previews/policy-preview.ts');
-    const policies = await previewImportedPolicies(vhosts, {
-      before,
-      after,
-      survey: this.parts.objects.survey(),
+    const policies = await previewImportedPolicies([...vhosts], {
+      ...{ before, after, objects, tasks },
+      user: options.user ?? null,
+      survey: objects.survey(),
       slices: new Slices(),
     });
-    return policies.object_count === 0 ? preview : { ...preview, policies };
+    return policies.object_count + policies.effects.length === 0 ? preview : { ...preview, policies };
   }
 
   /** @param after the definitions as they would be after the import */

@@ -123,7 +123,7 @@ export function endedEffect({ deleted, count: lost }: Awaited<ReturnType<typeof 
 export async function parameterLoss(key: ParameterKey, context: DeletionContext): Promise<Outcome> {
   const { component, vhost, name } = key;
   if (component === 'federation-upstream-set')
-    return withEndedLinks({ summary: 'Stops the links of this set.', effects: [] }, { vhost }, context);
+    return withEndedLinks({ summary: 'Stops the links of this set.', effects: [] }, [vhost], context);
   const isUpstream = component === UPSTREAM;
   const all = await context.tasks.list({ kind: isUpstream ? 'federation' : component, vhost, skipsGauges: true });
   const links = all.filter((task) => (isUpstream ? task.detail?.['upstream'] : task.name) === name);
@@ -134,21 +134,38 @@ export async function parameterLoss(key: ParameterKey, context: DeletionContext)
   return { summary, effects: [...effects, users], dropped_messages: lost };
 }
 
-/** Adds the messages of the federation links that a change ends, because it deletes their exchange or their policy. */
+/**
+ * Adds the messages of the federation links that a change ends.
+ * @param change a deletion, or the virtual hosts whose policies or parameters change
+ */
 export async function withEndedLinks(
   outcome: Outcome,
-  change: Destruction | { readonly vhost: string },
+  change: Destruction | readonly string[],
   context: DeletionContext,
 ): Promise<Outcome> {
-  const [{ before, after, tasks }, { vhost }] = [context, change];
-  if (![...before.rows('parameters')].some((it) => it.component === UPSTREAM && it.vhost === vhost)) return outcome;
-  const deleted = 'type' in change ? endingExchanges(before, change) : null;
+  const { before } = context;
+  const [vhosts, deletion] = 'type' in change ? [[change.vhost], change] : [change, null];
+  const upstreams = [...before.rows('parameters')].filter(({ component }) => component === UPSTREAM);
+  const links: TaskStatus[] = [];
+  for (const vhost of new Set(vhosts).intersection(new Set(upstreams.map((it) => it.vhost))))
+    links.push(...(await endedLinks(vhost, deletion && endingExchanges(before, deletion), context)));
+  if (links.length === 0) return outcome;
+  const { effects, lost } = await waitingFor(links, context);
+  const { objects = [], dropped_messages: dropped = droppedFrom(objects) } = outcome;
+  const stops = `Stops ${count(links.length, 'exchange link')}.`;
+  const hasChanges = deletion !== null || objects.some(({ changes }) => changes.length > 0);
+  const summary = hasChanges ? `${outcome.summary} ${stops}` : stops;
+  return { ...outcome, summary, effects: [...outcome.effects, ...effects], dropped_messages: dropped + lost };
+}
+
+/** @param deleted the exchanges that a deletion ends. Without it, the policies and parameters of `after` decide */
+async function endedLinks(vhost: string, deleted: ReadonlySet<string> | null, { after, tasks }: DeletionContext) {
   const policies = new PolicyMatcher(...policiesIn(after, vhost));
   const isEnded = ({ detail = {} }: TaskStatus): boolean => {
     if (detail['type'] !== 'exchange') return false;
     const [name, upstream] = [String(detail['exchange']), String(detail['upstream'])];
     if (deleted !== null) return deleted.has(name);
-    const value = before.get('parameters', rowKey(UPSTREAM, vhost, upstream))?.value;
+    const value = after.get('parameters', rowKey(UPSTREAM, vhost, upstream))?.value;
     const remoteName = (isObject(value) ? value['exchange'] : undefined) ?? name;
     const uses = usesOfUpstream(
       after,
@@ -158,10 +175,7 @@ export async function withEndedLinks(
     );
     return !uses.some((use) => (use['exchange'] ?? remoteName) === detail['upstream_exchange']);
   };
-  const links = await tasks.list({ kind: 'federation', vhost, skipsGauges: true });
-  const { effects, lost } = await waitingFor(links.filter(isEnded), context);
-  const dropped = outcome.dropped_messages ?? droppedFrom(outcome.objects ?? []);
-  return { ...outcome, effects: [...outcome.effects, ...effects], dropped_messages: dropped + lost };
+  return (await tasks.list({ kind: 'federation', vhost, skipsGauges: true })).filter(isEnded);
 }
 
 /** Describes the messages that wait for links. A link from an exchange has its own queue, which is deleted with it. */

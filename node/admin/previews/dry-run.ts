@@ -101,7 +101,7 @@ async function compare(command: Command, comparison: DeletionContext): Promise<O
     case 'delete-policy': {
       const { vhost, name } = command.type === 'put-policy' ? command.policy : command;
       const outcome = await comparePolicies({ vhost, name, isOperator: command.isOperator }, comparison);
-      return withEndedLinks(outcome, { vhost }, comparison);
+      return withEndedLinks(outcome, [vhost], comparison);
     }
     case 'put-permission':
     case 'put-topic-permission':

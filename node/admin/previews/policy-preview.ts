@@ -18,6 +18,7 @@ import { noEffectTexts } from '../vhosts/ineffective-keys.ts';
 import { policiesIn } from '../vhosts/policies-in.ts';
 import { policyWarnings } from '../vhosts/policy-warnings.ts';
 import { type NamedConsumer, unaffectedConsumers } from '../vhosts/work-warnings.ts';
+import { type DeletionContext, withEndedLinks } from './deletion-preview.ts';
 import {
   type Comparison,
   countedByKind,
@@ -92,8 +93,11 @@ export async function comparePolicies(key: PolicyKey, comparison: Comparison): P
   return { ...outcome, effects: [...lacks, ...outcome.effects] };
 }
 
-/** Previews the policies of an import together. Lists only the objects that change. */
-export async function previewImportedPolicies(vhosts: Iterable<string>, comparison: Comparison): Promise<Preview> {
+/** Previews the policies and parameters of an import together. Lists only the objects that change. */
+export async function previewImportedPolicies(
+  vhosts: readonly string[],
+  comparison: DeletionContext,
+): Promise<Preview> {
   const objects: PreviewedObject[] = [];
   for (const vhost of vhosts) {
     for (const object of await compareObjects(vhost, importMatcher(vhost, comparison), comparison)) {
@@ -101,7 +105,7 @@ export async function previewImportedPolicies(vhosts: Iterable<string>, comparis
       await comparison.slices.pause();
     }
   }
-  return previewOf(await outcomeOf(objects, comparison), comparison);
+  return previewOf(await withEndedLinks(await outcomeOf(objects, comparison), vhosts, comparison), comparison);
 }
 
 async function compareObjects(
@@ -144,7 +148,9 @@ async function compareObjects(
     if (match === null) continue;
     const settings = (policy: Settings): Settings => ({
       'alternate-exchange': alternateExchangeOf(exchange, policy),
-      ...Object.fromEntries(Object.entries(policy).filter(([key]) => isPluginPolicyKey(key))),
+      ...Object.fromEntries(
+        Object.entries(policy).filter(([key]) => isPluginPolicyKey(key) || key.startsWith('federation-')),
+      ),
     });
     const changes = differences(settings(match.before), settings(match.after));
     objects.push(combined(match, { changes, effects: [], dropped_messages: 0 }));

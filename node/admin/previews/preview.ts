@@ -58,6 +58,6 @@ export interface ImportPreview {
   readonly skipped: readonly string[];
   /** One line for each parameter that cannot work, and for each policy that loses dead letters. Absent if there is none. */
   readonly warnings?: readonly string[];
-  /** Present if the policies of the file change existing queues or exchanges. */
+  /** Present if the policies or parameters of the file affect existing queues, exchanges or links. */
   readonly policies?: Preview;
 }

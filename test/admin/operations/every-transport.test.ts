@@ -30,7 +30,7 @@ interface Scene {
 interface Case {
   readonly arrange?: (scene: Scene) => Promise<unknown>;
   /** The path of DELETE, or the path and the body of PUT. */
-  readonly http: string | readonly [string, object];
+  readonly http?: string | readonly [string, object];
   readonly line?: string;
   readonly file?: object;
   /** The sentences of the preview, or the reason of the refusal. */
@@ -98,6 +98,13 @@ async function federate(scene: Scene): Promise<void> {
 
 const UNFEDERATED = { arrange: federate, says: /4 messages in queue 'federation: .* will be lost/, lost: 4, closed: 1 };
 const overriding = (definition: object) => ['policies/V/top', { pattern: '^down$', priority: 1, definition }] as const;
+
+const OTHER_UPSTREAM = { pattern: '^down$', definition: { 'federation-upstream': 'other' } };
+const importing = (component: string, name: string, value: object) => ({
+  ...UNFEDERATED,
+  file: { parameters: [{ vhost: 'V', component, name, value }] },
+  says: /^Stops 1 exchange link\.\nproblem: 4 messages in queue 'federation: .* will be lost/,
+});
 
 const SHOVEL = { 'src-uri': 'amqp:///V', 'dest-uri': 'amqp:///V', 'dest-queue': 'out' };
 const SHORT = { pattern: '^q$', definition: { 'max-length': 2 } };
@@ -220,6 +227,22 @@ const CASES: Readonly<Record<string, Case>> = {
     http: overriding({ 'federation-upstream': 'up' }),
     says: /^Changes 1 exchange\.$/,
   },
+  'name another upstream in a policy': {
+    ...UNFEDERATED,
+    arrange: async (scene) => {
+      await federate(scene);
+      await put('parameters/federation-upstream/V/other', { value: { uri: 'amqp://', exchange: 'amq.fanout' } })(scene);
+    },
+    closed: 0, // a new link takes its place
+    http: ['policies/V/fed', OTHER_UPSTREAM],
+    file: { policies: [{ vhost: 'V', name: 'fed', ...OTHER_UPSTREAM }] },
+    says: /^Changes 1 exchange\. Stops 1 exchange link\.\n.*4 messages in queue 'federation: .* will be lost/,
+  },
+  'change an upstream set': importing('federation-upstream-set', 'set', [{ upstream: 'other' }]),
+  'change the exchange of an upstream': {
+    ...importing('federation-upstream', 'up', { uri: 'amqp://', exchange: 'amq.fanout' }),
+    closed: 0, // a new link takes its place
+  },
   'delete an upstream set': { ...UNFEDERATED, http: 'parameters/federation-upstream-set/V/set' },
   'delete a federated exchange': { ...UNFEDERATED, http: 'exchanges/V/down' },
   'delete the last queue of a federated exchange': { ...UNFEDERATED, http: 'queues/V/q', lost: 9 },
@@ -308,7 +331,7 @@ const answerOf = (status: number, preview: Preview | null, text: string) =>
 
 const TRANSPORTS: Readonly<Record<'http' | 'line' | 'file', Transport>> = {
   async http(scene, { http }, isPreview) {
-    const [path, body] = typeof http === 'string' ? [named(http, scene)] : [named(http[0], scene), http[1]];
+    const [path, body] = typeof http === 'string' ? [named(http, scene)] : [named(http![0], scene), http![1]];
     const fields = Object.entries(body ?? { delete: true }).map(([key, it]) => [
       key,
       typeof it === 'string' ? it : JSON.stringify(it),
