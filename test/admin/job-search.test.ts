@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { controlOf } from '../cli/support/real-node.ts';
+import { run } from '../cli/support/run-line.ts';
 import { download, fill, numbers, startWithChannel } from '../plugins/management/messages/support.ts';
 import { scrape } from '../plugins/prometheus/support/scrape.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
@@ -63,6 +64,14 @@ test('a search finds a running job with its worker, also if its content has left
   assert.equal((await found('count=1000')).length, 40, 'without a condition, a peek has the order of delivery');
   assert.deepEqual(await found('message_id=finished'), []);
   assert.match((await control('peek_messages q --message-id acme-3 --truncate 1')).out, /"consumer_tag":"worker"/);
+});
+
+test('warrenctl does not send a search to a node that would take it for a header', async () => {
+  for (const command of ['peek_messages', 'delete_messages']) {
+    const { code, out, err } = await run([command, 'q', '--message-id', '7']); // the fake node lacks the flag
+    assert.deepEqual([code, out], [69, '']);
+    assert.match(err, /cannot search.*feature flag job_search/);
+  }
 });
 
 test('the body of a running job above 1 MiB is refused, and not cut off', async (context) => {

@@ -1,6 +1,7 @@
 /** The commands that show, copy, move and delete the ready messages of a queue. */
 
 import { setTimeout as pause } from 'node:timers/promises';
+import { needsFeature } from '../../../cluster/metadata/features.ts';
 import { type Fields, messagesOf, numberOf, textField, textsOf } from '../../admin/admin-codec.ts';
 import { jobConditions, type TransferAction } from '../../admin/messages/message-operations.ts';
 import { isActive } from '../../admin/messages/transfer-status.ts';
@@ -8,6 +9,7 @@ import { type CliCommand, type CommandContext, commandWith } from '../command.ts
 import { CommandFailure, ExitCode } from '../exit-code.ts';
 import { tableCell } from '../formatters.ts';
 import { type CliOptions, integerOf, UsageMistake, VALUE_SEPARATOR } from '../options.ts';
+import { readRows } from './command-parts.ts';
 
 const command = commandWith({ group: 'Messages' });
 const POLL_MS = 250;
@@ -73,7 +75,20 @@ function transferCommand(action: TransferAction, summary: string): CliCommand {
   });
 }
 
-async function peek({ link, args, options, table, print, isJson }: CommandContext): Promise<void> {
+/** A node that does not know a condition selects nothing, which would look like an answer. */
+async function checkJobSearch(context: CommandContext): Promise<void> {
+  if (jobConditionsOf(context.options).length === 0) return;
+  const flags = await readRows(context, 'ListFeatureFlags', { columns: ['name'] });
+  if (flags.some(({ name }) => name === 'job_search')) return;
+  throw new CommandFailure(
+    ExitCode.unavailable,
+    `This node cannot search by group or id. That ${needsFeature('job_search')}`,
+  );
+}
+
+async function peek(context: CommandContext): Promise<void> {
+  const { link, args, options, table, print, isJson } = context;
+  await checkJobSearch(context);
   const request = peekRequest(args, options);
   let count = 0;
   let cursor: string | null = null;
@@ -98,6 +113,7 @@ function cellsOf(message: Fields): string[] {
 }
 
 async function transfer(context: CommandContext, request: Fields): Promise<void> {
+  await checkJobSearch(context);
   let status = await context.link.call('StartTransfer', request);
   const id = textField(status, 'id');
   if (isActive(status)) {
@@ -169,10 +185,13 @@ function transferRequest(action: TransferAction, [queue]: readonly string[], opt
   };
 }
 
-function selectionOf({ own }: CliOptions): Fields {
-  const { ids, exchange, routingKey, header, body, group, messageId, correlationId } = own;
-  const ofJobs = { group, message_id: messageId, correlation_id: correlationId };
+function jobConditionsOf({ own: { group, messageId, correlationId } }: CliOptions) {
+  return jobConditions((name) => ({ group, message_id: messageId, correlation_id: correlationId })[name]);
+}
+
+function selectionOf(options: CliOptions): Fields {
+  const { ids, exchange, routingKey, header, body } = options.own;
   const headers = typeof header === 'string' ? header.split(VALUE_SEPARATOR) : [];
-  headers.push(...jobConditions((name) => ofJobs[name]).map((condition) => condition.join('=')));
+  headers.push(...jobConditionsOf(options).map((condition) => condition.join('=')));
   return { ids: typeof ids === 'string' ? ids.split(',') : [], exchange, routingKey, headers, body };
 }
