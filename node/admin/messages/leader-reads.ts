@@ -138,7 +138,9 @@ export class LeaderReads {
     }
     if (queue === null || queue.isOpening) return null;
     if (question.type === 'scan') {
-      const token = (): string => `${this.startId}.${queue.counters.returnedUnmarked}.${queue.counters.returned}`;
+      const { counters } = queue;
+      const token = (): string =>
+        `${this.startId}.${counters.returnedUnmarked}.${counters.returned - counters.returnedDead}`;
       const before = token();
       const answer = await (question.from.lane === RUNNING.lane ? scanRunning : scan)(queue, question);
       return answer && { ...answer, returns: { before, after: token() } };

@@ -15,6 +15,8 @@ export class QueueCounters {
   returned = 0;
   /** Those of them whose message is ready again without the mark `redelivered`. */
   returnedUnmarked = 0;
+  /** Those of them whose message was rejected, and is not retried. */
+  returnedDead = 0;
   confirm = 0;
   expired = 0;
   deadLettered = 0;

@@ -61,6 +61,7 @@ import {
 } from './queue.ts';
 import { SHORT_RETRY_MS } from './queue-share.ts';
 import { ReleasedMessages } from './requeue/released-messages.ts';
+import { isRejectRetried } from './requeue/retry-rules.ts';
 import { type EffectivePolicy, effectiveSettings, type QueueSettings } from './settings/arguments.ts';
 import { canRefusePublishes } from './settings/can-refuse.ts';
 import type { QueueTypeRules } from './settings/type-rules.ts';
@@ -407,6 +408,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
       if (held.isMover) this.contents.finishMoved(item);
       else this.contents.finish(item);
     } else if (outcome === SettleOutcome.reject) {
+      if (!isRejectRetried(this.settings, change)) this.counters.returnedDead++;
       this.contents.requeuer.reject(item, consumer?.request ?? null, change);
     } else {
       const cause = outcome === SettleOutcome.requeue ? 'requeued' : 'restored';

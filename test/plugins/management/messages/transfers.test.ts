@@ -1,6 +1,7 @@
 /** Copy, move and delete over HTTP, on one node. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import type { Message } from 'amqplib';
 import { KEPT_COUNT_MAX, RUNNING_COUNT_MAX } from '../../../../node/admin/messages/transfers.ts';
 import { SettleOutcome } from '../../../../node/broker/queue/queue.ts';
 import type { StartNodeOptions } from '../../../../node/index.ts';
@@ -22,6 +23,11 @@ import {
 } from './support.ts';
 
 const target = { queue: 'to' };
+const RETRIED_REJECTS = {
+  'x-delayed-retry-type': 'all',
+  'x-delayed-retry-min': 3_600_000,
+  'x-delayed-retry-rejected': true,
+};
 const PATH = messagesPath('from');
 
 async function start(context: TestContext, count: number, options: StartNodeOptions = {}) {
@@ -184,3 +190,21 @@ test('a deletion leaves an uncounted message that has returned without the mark 
   const { state } = await transfer(api, 'delete', 'from', { count: 3, until });
   assert.deepEqual([matched, state, await peekTexts(api, 'from')], [2, 'failed', numbers(3)]);
 });
+
+for (const [what, retry, expected] of [
+  ['removes its message does not fail', {}, ['finished', 2]],
+  ['returns its message fails', RETRIED_REJECTS, ['failed', 0]],
+] as const) {
+  test(`a reject that ${what} a marked deletion of redelivered messages`, async (context) => {
+    const { api, channel } = await start(context, 0);
+    await channel.assertQueue('jobs', { arguments: retry });
+    await fill(channel, 'jobs', numbers(3));
+    const held = await channel.get('jobs');
+    await api.ok('POST', '/api/queues/%2F/jobs/get', { count: 2, ackmode: 'ack_requeue_true', encoding: 'auto' });
+    const { until } = await transfer(api, 'delete', 'jobs', { count: 3, dry_run: true });
+    channel.reject(held as Message, false);
+    await channel.checkQueue('jobs');
+    const { state, removed } = await transfer(api, 'delete', 'jobs', { count: 3, until });
+    assert.deepEqual([state, removed], expected);
+  });
+}
