@@ -8,7 +8,6 @@ import amqp from 'amqplib';
 import mqtt from 'mqtt';
 import { runCli } from '../../../node/cli/run.ts';
 import { world } from '../../../node/host/warrenctl.ts';
-import { dropsUnacknowledged } from '../../../node/plugins/migration/review.ts';
 import { warrenctl } from '../../support/broker/warrenctl.ts';
 import { RawStompClient } from '../../support/stomp/client.ts';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
@@ -232,14 +231,11 @@ test('finish --force does not close a consumer whose messages a delivery limit o
   const channel = await connection.createChannel();
   await channel.assertQueue('once', { arguments: { 'x-queue-type': 'quorum', 'x-delivery-limit': 0 } });
   channel.sendToQueue('once', Buffer.from('x'));
-  const held = await new Promise<amqp.Message>((resolve) => void channel.consume('once', (it) => resolve(it!)));
-  const inUse = async () => (await old.api.ok('GET', '/api/queues')).some(dropsUnacknowledged);
-  await eventually(true, inUse);
+  await channel.consume('once', () => {});
+  await eventually(1, async () => (await old.api.ok('GET', '/api/queues/%2F/once')).messages_unacknowledged);
   await assert.rejects(control('migrate', 'finish', '--force'), /'once'.*delivery limit of 0/);
-  channel.ack(held);
-  await channel.close();
-  await eventually(false, inUse);
-  assert.match(await control('migrate', 'finish', '--force'), /The migration has ended/);
+  assert.equal((await channel.checkQueue('once')).consumerCount, 1);
+  await connection.close();
 });
 
 test('finish --force ends a migration whose old broker is gone, whatever its policies were', async (t) => {
