@@ -98,25 +98,28 @@ test('a queue that refuses duplicates', async (context) => {
     );
   }
 
-  await context.test('an acknowledgement that waits for its channel frees its key for the other channels', async () => {
-    await channel.assertQueue('busy', ON);
-    await offer(channel, '', 'busy', 'ab');
-    const model = await connect(amqpUrl, { noDelay: true });
-    const [worker, publisher] = [await model.createChannel(), await model.createConfirmChannel()];
-    const [job] = [await worker.get('busy'), await worker.get('busy')];
-    assert.ok(job);
-    const counts = context.mock.method(LocalQueue.prototype, 'counts', () => {});
-    const checked = worker.checkQueue('busy');
-    await eventually(1, () => counts.mock.callCount());
-    worker.ack(job);
-    assert.deepEqual(await offer(publisher, '', 'busy', 'ba'), [false, true]);
-    counts.mock.restore();
-    const [call] = counts.mock.calls;
-    Reflect.apply(LocalQueue.prototype.counts, call!.this, call!.arguments);
-    await checked;
-    await model.close();
-    await holds('busy', 'ba', 1);
-  });
+  await context.test(
+    'an acknowledgement that waits for its channel frees its key for the other channels',
+    async (inner) => {
+      await channel.assertQueue('busy', ON);
+      await offer(channel, '', 'busy', 'ab');
+      const model = await connect(amqpUrl, { noDelay: true });
+      const [worker, publisher] = [await model.createChannel(), await model.createConfirmChannel()];
+      const [job] = [await worker.get('busy'), await worker.get('busy')];
+      assert.ok(job);
+      const counts = inner.mock.method(LocalQueue.prototype, 'counts', () => {});
+      const checked = worker.checkQueue('busy');
+      await eventually(1, () => counts.mock.callCount());
+      worker.ack(job);
+      assert.deepEqual(await offer(publisher, '', 'busy', 'ba'), [false, true]);
+      counts.mock.restore();
+      const [call] = counts.mock.calls;
+      Reflect.apply(LocalQueue.prototype.counts, call!.this, call!.arguments);
+      await checked;
+      await model.close();
+      await holds('busy', 'ba', 1);
+    },
+  );
 
   await context.test('AMQP 1.0 accepts a job and sends it again in one write', async () => {
     await channel.assertQueue('rhea', ON);
