@@ -4,6 +4,9 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { Undecided } from '../../node/access/access.ts';
+import { ReadGuards } from '../../node/access/read-guards.ts';
 import { SystemTimers } from '../../node/base/timers.ts';
 import { SettleOutcome } from '../../node/broker/queue/queue.ts';
 import { CreditSubscription } from '../../node/network/consuming/credit-subscription.ts';
@@ -50,6 +53,11 @@ class Receiver extends CreditSubscription {
     throw error;
   }
 
+  protected override onRefused(): void {
+    this.events.push('refused');
+    this.release();
+  }
+
   onAckTimeout(): void {}
 }
 
@@ -60,8 +68,7 @@ async function setUp(node: 'a' | 'b', count: number, values: Parameters<typeof t
   const client = new Client(two.a);
   for (let i = 1; i <= count; i++) client.publish(i);
   two.settle();
-  const attach = (own: { priority?: number } = {}, name = 'q'): Receiver => {
-    const session = two[node].session();
+  const attach = (own: { priority?: number } = {}, name = 'q', session = two[node].session()): Receiver => {
     const context = { broker: two[node].broker, timers: new SystemTimers() };
     const request = { consumerTag: 't', isAutoAck: false, prefetch: 0, ackTimeoutMs: 0, ...own } as const;
     const receiver = new Receiver(context, session, session.queueForReading(name), request);
@@ -246,4 +253,51 @@ for (const lost of ['request', 'answer']) {
     two.connect();
     assert.deepEqual(grant(receiver, 5), ['1 again 1/1 x-a=1']);
   });
+}
+
+for (const [event, node] of [
+  ['a new link', 'b'],
+  ['a change of the leader', 'a'],
+  ['a change of the leader', 'b'],
+] as const) {
+  for (const isAllowed of [true, false]) {
+    const answer = isAllowed ? 'allows' : 'denies';
+    test(`after ${event}, deliveries on node ${node} still wait for a login server that ${answer} them`, async (t) => {
+      const { two, attach, seen, grant } = await setUp(node, 3);
+      const guards = new ReadGuards({ renewal: Promise.resolve(), clears: 0 }, 3_600_000);
+      t.after(() => guards.stop());
+      let decide = (): boolean => true;
+      const rights = { ...two[node].identity().rights, guards, mayEnterVhost: () => true, isAllowed: () => decide() };
+      const session = two[node].session({ rights });
+      session.watch.connection = { identity: session.identity } as typeof session.watch.connection;
+      const receiver = attach({}, 'q', session);
+      two.settle();
+      const asked = Promise.withResolvers<void>();
+      decide = () => {
+        throw new Undecided(asked.promise);
+      };
+      guards.expire();
+      assert.deepEqual(grant(receiver, 2, 'drain'), []);
+      if (event === 'a new link') {
+        two.cut();
+        two.connect();
+      } else {
+        receiver.queue.cancel(receiver.holder, { onQueueReply() {} }, 0);
+        two.settle();
+        receiver.guarded!.onCancelled(receiver.holder, 'failover');
+      }
+      await setImmediate();
+      assert.deepEqual(seen(receiver), []);
+      decide = () => isAllowed;
+      asked.resolve();
+      while (receiver.guarded!.isHolding) await setImmediate();
+      if (isAllowed) {
+        assert.deepEqual(seen(receiver), ['1', '2', 'available 1, drained 0']);
+        assert.deepEqual(grant(receiver, 5), ['3']);
+      } else {
+        assert.deepEqual(seen(receiver), ['refused']);
+        assert.deepEqual(grant(attach(), 5), ['1', '2', '3']);
+      }
+    });
+  }
 }

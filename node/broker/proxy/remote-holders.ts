@@ -50,6 +50,8 @@ export class RemoteHolders {
   /** The queue's epoch at the last `repeat`, and the number of messages that the running one may still name. */
   private repeatedEpoch = -1;
   private listRoom = Number.POSITIVE_INFINITY;
+  /** True while a new settle must not be sent, because it would overtake those that `repeat` is about to send. */
+  private isBeforeRepeat = false;
 
   constructor(queue: QueueClient) {
     this.queue = queue;
@@ -210,7 +212,7 @@ export class RemoteHolders {
     const known = this.byId.get(holder);
     if (known === undefined || known.held.get(position) !== epoch) return;
     const deliveryCount = known.forget(position);
-    const requests = this.queue.path?.requests ?? null;
+    const requests = this.isBeforeRepeat ? null : (this.queue.path?.requests ?? null);
     this.settles.add(holder, epoch, position, outcome, requests, change, deliveryCount);
   }
 
@@ -282,12 +284,14 @@ export class RemoteHolders {
     // A new leader would ignore the rest of a long list, and has delivered nothing to this node yet.
     if (replication !== null && epoch !== this.repeatedEpoch) this.listRoom = CLAIMS_MAX;
     this.repeatedEpoch = epoch;
+    this.isBeforeRepeat = true;
+    for (const [id, { sink }] of this.byId) sink?.onResubscribing?.(id);
+    this.isBeforeRepeat = false;
     this.accepted = this.settles.count === 0 ? null : this.settles.accepted();
     const requeuing = this.settles.forgetReturned((id, position) => this.byId.get(id)?.held.get(position));
     for (const [id, holder] of this.byId) {
       holder.checkpoint = 0; // it belongs to a former link or leader
       holder.mayHaveRequeued ||= requeuing.has(id);
-      holder.sink?.onResubscribing?.(id);
       if (holder.request !== null) this.sendSubscribe(id, holder, this.resubscriber(id, holder));
       else requests.onAttach(this.queue.id, id, this.list(id), !holder.mayHaveRequeued);
     }

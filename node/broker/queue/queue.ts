@@ -142,7 +142,10 @@ export interface ConsumerSink {
   onAckTimeout(holder: HolderId, timeoutMs: number): void;
   /** Returns for how long the client's node has had no link since this time. That does not count for the ack timeout. */
   unlinkedMsSince?(monotonicMs: number): number;
-  /** Called before the subscription is repeated on a new link or to a new leader (rule paused-subscription). */
+  /**
+   * Called before the subscription is repeated on a new link or to a new leader (rule paused-subscription). The sink may
+   * still settle deliveries as `unsent`.
+   */
   onResubscribing?(holder: HolderId): void;
   /** Called when the leader has accepted the repeated subscription. */
   onResubscribed?(holder: HolderId): void;

@@ -31,7 +31,7 @@ export class GuardedSink implements ConsumerSink {
   readonly settlesOnArrival = true;
   private readonly subscription: Subscription;
   private readonly guard: ReadGuard;
-  private held: RingQueue<() => void> | null = null;
+  private held: RingQueue<(isPassed: boolean) => void> | null = null;
   private onPassed: (() => void) | null = null;
 
   /** Returns null if the subscription needs no guard. */
@@ -85,19 +85,19 @@ export class GuardedSink implements ConsumerSink {
   }
 
   onAckTimeout(holder: HolderId, timeoutMs: number): void {
-    if (this.held === null) this.subscription.onAckTimeout(holder, timeoutMs);
-    else this.hold('onAckTimeout', holder, timeoutMs);
+    this.subscription.onAckTimeout(holder, timeoutMs);
   }
 
-  // A failover ends the wait, because the protocol counts the deliveries of each leader.
+  // The protocol counts the deliveries of each subscription, and repeats its question about credit. So the held calls of a
+  // former subscription are dropped, as if a link had lost them. The wait goes on. A stream keeps its subscription.
 
   onCancelled(holder: HolderId, reason: CancelReason, refusal?: Refusal): void {
-    if (reason === 'failover') this.passOn();
+    if (reason === 'failover') this.dropHeld();
     this.subscription.onCancelled(holder, reason, refusal);
   }
 
   onResubscribing(holder: HolderId): void {
-    this.passOn();
+    this.dropHeld();
     this.subscription.onResubscribing?.(holder);
   }
 
@@ -136,27 +136,31 @@ export class GuardedSink implements ConsumerSink {
   private holdDelivery(...delivery: Parameters<ConsumerSink['onDelivery']>): void {
     delivery[3].own();
     this.held ??= new RingQueue();
-    this.held.push(() => {
+    this.held.push((isPassed) => {
       const [holder, epoch, position] = delivery;
-      if (!this.isReading) return this.giveBack(holder, epoch, position);
+      if (!isPassed) return this.giveBack(holder, epoch, position);
       this.subscription.onDelivery(...delivery);
       this.settlePassed(holder, epoch, position);
     });
     this.subscription.updateFlow();
   }
 
-  private hold<Name extends 'onAbsorbed' | 'onCreditAnswer' | 'onAckTimeout'>(
+  private hold<Name extends 'onAbsorbed' | 'onCreditAnswer'>(
     name: Name,
     ...args: Parameters<NonNullable<ConsumerSink[Name]>>
   ): void {
     const { subscription } = this;
     const method = subscription[name];
-    if (method !== undefined) this.held!.push(() => this.isReading && Reflect.apply(method, subscription, args));
+    if (method !== undefined) this.held!.push((isPassed) => isPassed && Reflect.apply(method, subscription, args));
+  }
+
+  private dropHeld(): void {
+    while (this.held !== null && this.held.length > 0) this.held.shift()!(false);
   }
 
   private passOn(): void {
     const { subscription, held } = this;
-    while (held !== null && held.length > 0) held.shift()!();
+    while (held !== null && held.length > 0) held.shift()!(this.isReading);
     this.held = null;
     if (held !== null && this.isReading) subscription.updateFlow();
     this.onPassed?.();
