@@ -8,17 +8,17 @@
  *   in the period before                   it passes, and a check starts
  *   earlier                                it waits for the check, unless any question lacks its answer for `HOLD_MS_MAX`
  *
- * A check leaves no answer that is older than half the lifetime. So a delivery never rests on an expired one, unless the
- * server is silent, or too slow for the line.
+ * A check renews each answer that is older than half the lifetime. If the server is too slow for all consumers, they read in
+ * turns: each for one or two periods after its check.
  */
 import { Slices } from '../base/slices.ts';
 import { WaitingLine } from '../base/waiting-line.ts';
 import { whenDecided } from './access.ts';
 
 export const HOLD_MS_MAX = 1000;
-/** Maximum number of checks that wait for a server, so that logins still get a connection to it. */
-const CHECKS_AT_ONCE = 16;
-/** A consumer with more questions then goes to the end of the line. */
+/** Maximum number of checks that wait for a server. It is below the number of connections, so that logins still get one. */
+export const CHECKS_AT_ONCE = 40;
+/** A consumer with more questions also goes to the end of the line, so several of its turns can run at once. */
 const QUESTIONS_PER_TURN = 8;
 const PERIOD_MS_MAX = 3_600_000;
 
@@ -28,6 +28,16 @@ export type ReadCheck = () => void;
 interface Answers {
   readonly renewal: Promise<void>;
   readonly clears: number;
+}
+
+/** The running check of one consumer. */
+interface Progress {
+  /** The remaining questions. */
+  readonly checks: Iterator<ReadCheck, undefined>;
+  /** The value of `Answers.clears` at its start. */
+  readonly clears: number;
+  /** Turns that run or are in the line. */
+  openTurns: number;
 }
 
 export class ReadGuards {
@@ -73,25 +83,28 @@ export class ReadGuards {
     await undefined; // a consumer must not end inside a delivery
     const slices = new Slices();
     for (let guard = this.line.takeNext(0); guard !== null; guard = this.line.takeNext(0)) {
-      guard.progress ??= { checks: Iterator.from(guard.checks()), clears: this.answers.clears };
-      const { checks, clears } = guard.progress;
-      let count = 0;
-      for (; count < QUESTIONS_PER_TURN; count++) {
-        const check = checks.next().value;
+      guard.progress ??= { checks: Iterator.from(guard.checks()), clears: this.answers.clears, openTurns: 1 };
+      const { progress } = guard;
+      const turn = Array.from({ length: QUESTIONS_PER_TURN }, () => progress.checks.next().value);
+      if (turn.at(-1) !== undefined) {
+        progress.openTurns++;
+        this.enqueue(guard);
+      }
+      for (const check of turn) {
         if (check === undefined) break;
         const overdue = setInterval(this.openAll, HOLD_MS_MAX).unref();
         await whenDecided(() => this.checkAndRenew(check));
         clearInterval(overdue);
         await slices.pause();
       }
-      if (count === QUESTIONS_PER_TURN) this.line.add(guard, 0);
-      else guard.onChecked(clears === this.answers.clears ? this.period : this.period - 1);
+      if (--progress.openTurns > 0) continue;
+      guard.onChecked(progress.clears === this.answers.clears ? this.period : this.period - 1);
     }
     this.runningCount--;
   }
 
   private readonly openAll = (): void => {
-    for (const guard of [...this.holding]) guard.open();
+    for (const guard of this.holding) guard.excuse();
   };
 
   private async checkAndRenew(check: ReadCheck): Promise<void> {
@@ -105,12 +118,12 @@ export class ReadGuards {
 
 export class ReadGuard {
   readonly checks: () => Iterable<ReadCheck>;
-  /** The remaining questions of the running check, and the `clears` at its start. */
-  progress: { readonly checks: Iterator<ReadCheck, undefined>; readonly clears: number } | null = null;
+  progress: Progress | null = null;
   private readonly guards: ReadGuards;
   private readonly onOpen: () => void;
   private checkedPeriod: number;
-  private state: 'idle' | 'checking' | 'closed' = 'idle';
+  /** `excused` is like `checking`, but the deliveries have already waited for a silent server. */
+  private state: 'idle' | 'checking' | 'excused' | 'closed' = 'idle';
 
   constructor(guards: ReadGuards, checks: () => Iterable<ReadCheck>, onOpen: () => void) {
     this.guards = guards;
@@ -122,7 +135,9 @@ export class ReadGuard {
   /** Returns whether a message may be delivered now. Hot path. */
   admits(): boolean {
     if (this.state === 'idle' && this.checkedPeriod !== this.guards.period) this.startCheck();
-    return this.state === 'idle' || !this.guards.holding.has(this);
+    if (this.state !== 'checking' || this.isCurrent) return true;
+    this.guards.holding.add(this);
+    return false;
   }
 
   /** False if a delivery would have to wait for a check. */
@@ -147,11 +162,16 @@ export class ReadGuard {
 
   private startCheck(): void {
     this.state = 'checking';
-    if (!this.isCurrent) this.guards.holding.add(this);
     this.guards.enqueue(this);
   }
 
-  open(): void {
+  /** Lets the deliveries pass until the running check ends. */
+  excuse(): void {
+    if (this.state === 'checking') this.state = 'excused';
+    this.open();
+  }
+
+  private open(): void {
     if (this.guards.holding.delete(this)) this.onOpen();
   }
 }

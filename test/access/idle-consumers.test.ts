@@ -6,7 +6,7 @@ import { setTimeout as delay, setImmediate } from 'node:timers/promises';
 import amqp from 'amqplib';
 import rhea from 'rhea';
 import { AnswerCache } from '../../node/access/answer-cache.ts';
-import { HOLD_MS_MAX } from '../../node/access/read-guards.ts';
+import { CHECKS_AT_ONCE, HOLD_MS_MAX } from '../../node/access/read-guards.ts';
 import { SystemClock } from '../../proto/base/time/clock.ts';
 import { ReasonCode } from '../../proto/mqtt/errors.ts';
 import { startApiNode } from '../plugins/management/support/api.ts';
@@ -184,27 +184,27 @@ test('a message for many consumers does not flood the server', async (t) => {
   assert.ok(!guards.some((guard) => guard.admits()));
   for (let count = 0; count < guards.length; count += waiting.length, waiting.length = 0) {
     await waitFor(() => waiting.length > 0);
-    assert.ok(waiting.length <= 16, `${waiting.length} questions at once`);
+    assert.ok(waiting.length <= CHECKS_AT_ONCE, `${waiting.length} questions at once`);
     for (const answer of waiting) answer(true);
   }
 });
 
 test('a consumer waits for its turn while the server answers, and at most a second for a silent one', async (t) => {
   const { answers, waiting, create } = guardsOf(t);
-  const guards = Array.from({ length: 100 }, (_, index) => create(String(index)));
+  const guards = Array.from({ length: 200 }, (_, index) => create(String(index)));
   const admitted = () => guards.filter((guard) => guard.admits()).length;
   t.mock.timers.enable({ apis: ['setTimeout', 'setInterval'] });
   answers.expire();
-  for (let checked = 0; checked < 48; checked += 16) {
+  for (let checked = 0; checked < 3 * CHECKS_AT_ONCE; checked += CHECKS_AT_ONCE) {
     assert.equal(admitted(), checked);
-    while (waiting.length < 16) await setImmediate();
+    while (waiting.length < CHECKS_AT_ONCE) await setImmediate();
     t.mock.timers.tick(HOLD_MS_MAX - 1);
     for (const answer of waiting.splice(0)) answer(true);
-    while (waiting.length < 16) await setImmediate();
+    while (waiting.length < CHECKS_AT_ONCE) await setImmediate();
   }
-  assert.equal(admitted(), 48);
+  assert.equal(admitted(), 3 * CHECKS_AT_ONCE);
   t.mock.timers.tick(HOLD_MS_MAX);
-  assert.equal(admitted(), 100);
+  assert.equal(admitted(), 200);
 });
 
 test('consumers with a thousand bindings do not hold the delivery of another one', async (t) => {
@@ -225,13 +225,62 @@ test('consumers with a thousand bindings do not hold the delivery of another one
   answers.guards.holding.clear();
 });
 
-test('a busy consumer never waits for the server, and starts one check at a time', async (t) => {
+test('a consumer with a thousand bindings asks several questions at once, and waits for all answers', async (t) => {
+  const { answers, waiting, checkOf } = guardsOf(t);
+  const checks = Array.from({ length: 1000 }, (_, index) => checkOf(String(index)));
+  const guard = answers.guards.create(
+    () => checks,
+    () => {},
+  );
+  answers.expire();
+  assert.ok(!guard.admits());
+  await waitFor(() => waiting.length === CHECKS_AT_ONCE);
+  const late = waiting.shift()!;
+  for (let count = 1; count <= checks.length - 8; count++) {
+    while (waiting.length === 0) await setImmediate();
+    waiting.shift()!(true);
+  }
+  await setImmediate();
+  assert.ok(!guard.admits());
+  late(true);
+  while (!guard.admits()) {
+    waiting.shift()?.(true);
+    await setImmediate();
+  }
+});
+
+test('a busy consumer does not wait for a check that takes less than a period', async (t) => {
   const { answers, waiting, create } = guardsOf(t);
   const guard = create('busy', assert.fail);
   for (let period = 0; period < 10; period++) {
     answers.guards.period++;
     assert.ok(guard.admits());
-    await waitFor(() => waiting.length > 0);
+    await setImmediate();
+    waiting.shift()?.(true);
+    await setImmediate();
+  }
+});
+
+test('a busy consumer waits when its last check is too old, and only once for a silent server', async (t) => {
+  const { answers, waiting, create } = guardsOf(t);
+  const onOpen = t.mock.fn();
+  const guard = create('busy', onOpen);
+  t.mock.timers.enable({ apis: ['setTimeout', 'setInterval'] });
+  answers.guards.period++;
+  assert.ok(guard.admits());
+  while (waiting.length === 0) await setImmediate();
+  answers.guards.period++;
+  assert.ok(!guard.admits());
+  t.mock.timers.tick(HOLD_MS_MAX);
+  assert.equal(onOpen.mock.callCount(), 1);
+  for (let period = 0; period < 10; period++) {
+    answers.guards.period++;
+    assert.ok(guard.admits());
+    await setImmediate();
   }
   assert.equal(waiting.length, 1);
+  waiting.shift()!(true);
+  await setImmediate();
+  answers.expire();
+  assert.ok(!guard.admits());
 });
