@@ -104,6 +104,81 @@ describe('a withdrawn right', { concurrency: true }, () => {
     assert.equal(String(((await colleague.channel.get('bound')) || assert.fail()).content), 'later');
   });
 
+  // Each case has a queue `IN` that its user binds to a topic, an exchange `X` of this type, and a queue `OUT` that the user reads.
+  const TO_X = { 'dead-letter-exchange': 'X' };
+  const keyed = (exchange: string, key: string) => ({
+    'dead-letter-exchange': exchange,
+    'dead-letter-routing-key': key,
+  });
+  for (const [index, [way, type, keys, isRefused]] of (
+    [
+      ['dead letters', 'fanout', TO_X, true],
+      ['dead letters that keep their keys', 'direct', TO_X, true],
+      ['dead letters with a fixed key', 'direct', keyed('X', 'out'), true],
+      ['dead letters to the default exchange', 'direct', keyed('', 'OUT'), true],
+      [
+        'dead letters that return to the topic exchange with an allowed key',
+        'direct',
+        keyed('amq.topic', 'news.OUT'),
+        true,
+      ],
+      ['dead letters and an alternate exchange', 'fanout', { 'dead-letter-exchange': 'FIRST' }, true],
+      ['dead letters for another queue of the exchange', 'direct', keyed('X', 'other'), false],
+      ['dead letters for another queue', 'direct', keyed('', 'other'), false],
+      ['dead letters that return to their topic', 'direct', { 'dead-letter-exchange': 'amq.topic' }, false],
+    ] as const
+  ).entries()) {
+    for (const origin of ['arguments', 'a policy']) {
+      test(`${isRefused ? 'closes' : 'leaves'} a queue behind ${way}, set by ${origin}`, async (t) => {
+        const user = `way${index}${origin.length}`;
+        const own = (name: string): string => name.replace(/IN|OUT|X|FIRST/, `${user}-$&`);
+        await userWith(api, user, '.*');
+        await userWith(api, `${user}-colleague`, '^news');
+        const { channel: operator } = await channelOf(t, 'guest', ports.amqp, 'guest');
+        const entries = Object.entries(keys).map(([key, value]) => [key, own(value)]);
+        const values = Object.fromEntries(entries.map(([key, value]) => [`x-${key}`, value]));
+        await operator.assertExchange(own('X'), type);
+        await operator.assertExchange(own('FIRST'), 'direct', { alternateExchange: own('X') });
+        await operator.assertQueue(own('IN'), { arguments: origin === 'arguments' ? values : {} });
+        await operator.assertQueue(own('OUT'), { deadLetterExchange: '', deadLetterRoutingKey: own('IN') });
+        await operator.bindQueue(own('OUT'), own('X'), 'out');
+        await operator.bindQueue(own('OUT'), 'amq.topic', own('news.OUT'));
+        const { channel } = await channelOf(t, user);
+        await channel.on('error', () => {}).bindQueue(own('IN'), 'amq.topic', 'secret');
+        await limitTopics(user, '^news');
+        if (origin === 'a policy') {
+          assert.equal(await channel.get(own('OUT')), false);
+          const policy = { pattern: own('^IN$'), definition: Object.fromEntries(entries) };
+          await api.ok('PUT', `/api/policies/%2F/${user}`, policy);
+          await eventually(user, async () => (await api.ok('GET', own('/api/queues/%2F/IN'))).policy);
+        }
+        if (isRefused) await assert.rejects(channel.get(own('OUT')), /topic 'secret'.*whose binding leads to queue/);
+        else assert.equal(await channel.get(own('OUT')), false);
+        assert.equal(await (await channelOf(t, `${user}-colleague`)).channel.get(own('OUT')), false);
+      });
+    }
+  }
+
+  test('follows the bindings that come and go at a shared dead-letter exchange', async (t) => {
+    await userWith(api, 'sharer', '.*');
+    const { connection, channel } = await channelOf(t, 'sharer');
+    const { channel: operator } = await channelOf(t, 'guest', ports.amqp, 'guest');
+    const get = async () => (await connection.createChannel()).on('error', () => {}).get('shared');
+    await channel.assertExchange('shared', 'fanout');
+    await channel.assertQueue('shared');
+    await channel.bindQueue('shared', 'shared', '');
+    for (const name of ['s1', 's2', 's3']) await channel.assertQueue(name, { deadLetterExchange: 'shared' });
+    await operator.bindQueue('s1', 'amq.topic', 'secret');
+    assert.equal(await get(), false);
+    for (const name of ['s2', 's3']) await channel.bindQueue(name, 'amq.topic', name);
+    await limitTopics('sharer', '^news');
+    await assert.rejects(get(), /topic 's2'/);
+    await operator.unbindQueue('s2', 'amq.topic', 's2');
+    await assert.rejects(get(), /topic 's3'/);
+    await operator.deleteQueue('s3');
+    assert.equal(await get(), false);
+  });
+
   test('leaves a durable queue to its user, who could no longer bind it to an exchange without topics', async (t) => {
     await prepare('reduced');
     const { channel } = await channelOf(t, 'reduced');

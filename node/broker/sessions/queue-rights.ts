@@ -2,7 +2,8 @@
  * The rights that a queue needs besides its own permissions, because of the topics whose messages reach it.
  *
  * - A binding to a topic exchange, and any binding of a temporary queue, is a subscription of the user who has made it. That
- *   user reads the queue only while it could make the binding again. The bindings of other users change nothing.
+ *   user reads a queue to which the binding leads only while it could make the binding again. The bindings of other users
+ *   can be part of the way, but need no right.
  * - An MQTT session can subscribe to any topic at any time, and its client takes each routing key for a topic. MQTT checks
  *   the single subscriptions. In other protocols, the queue of a session therefore stands for all topics. Administrators
  *   are exempt, because they can give themselves any right, and their tokens often name no topics.
@@ -17,7 +18,7 @@ import { explained, permissionRefusal, topicRefusal } from '../publishing/permis
 import type { Queue } from '../queue/queue.ts';
 import type { SessionContext } from './session-context.ts';
 
-export type RightsContext = Pick<SessionContext, 'topology' | 'metadata' | 'sessionExchange'>;
+export type RightsContext = Pick<SessionContext, 'topology' | 'sessionExchange'>;
 
 /** Checks one permission, which may have to wait for a server. @throws Undecided */
 export type Question = () => Refusal | null;
@@ -55,28 +56,22 @@ export function sessionRefusal(
   return explained(refusal, `: queue '${name}' belongs to an MQTT session`);
 }
 
-/** Returns a question for each subscription of the user that leads to the queue, also through exchanges. */
+/** Returns a question for each subscription of the user that leads to the queue in any way. */
 export function* ownBindingQuestions(
   context: RightsContext,
   identity: Identity,
   queue: QueueDefinition,
 ): Generator<Question> {
   if (identity.clientId !== undefined) return; // MQTT checks its subscriptions, which have a client id and a filter
-  const { view } = context.metadata;
-  const exchanges = context.topology.vhosts.get(identity.vhost)?.exchanges;
+  const vhost = context.topology.vhosts.get(identity.vhost);
+  const destination = vhost?.queues.get(queue.name);
+  if (vhost === undefined || destination === undefined) return;
   const isTemporary = queue.isExclusive || queue.isAutoDelete;
-  const sources = new Set<string>();
-  function* into(kind: 'queue' | 'exchange', name: string): Generator<Question> {
-    for (const binding of [...view.bindingsTo(identity.vhost, kind, name)]) {
-      if (!isLoginOf(binding.user, identity)) continue;
-      sources.add(binding.source);
-      if (!isTemporary && exchanges?.get(binding.source)?.type.hasTopicPermissions !== true) continue;
-      yield () =>
-        explained(bindingRefusal(context, identity, binding), `, whose binding leads to queue '${queue.name}'`);
-    }
+  for (const binding of vhost.junctions.bindingsLeadingTo(destination, identity.user)) {
+    if (!isLoginOf(binding.user, identity)) continue;
+    if (!isTemporary && vhost.exchanges.get(binding.source)?.type.hasTopicPermissions !== true) continue;
+    yield () => explained(bindingRefusal(context, identity, binding), `, whose binding leads to queue '${queue.name}'`);
   }
-  yield* into('queue', queue.name);
-  for (const source of sources) yield* into('exchange', source);
 }
 
 export function bindingRefusal({ topology }: RightsContext, identity: Identity, read: ReadTopic): Refusal | null {

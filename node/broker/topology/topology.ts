@@ -22,7 +22,7 @@ import { BEHAVIOUR_ROW_KEY } from '../../../cluster/metadata/quorum-behaviour.ts
 import type { MetadataListener, MetadataView } from '../../../cluster/metadata-client.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
 import { hasMovableWork } from '../calls/movable-work.ts';
-import { Binding, QueueDestination } from '../exchange/binding.ts';
+import { Binding, type Destination, QueueDestination } from '../exchange/binding.ts';
 import { DefaultTable } from '../exchange/default-exchange.ts';
 import { type BindingTable, Exchange, type ExchangeType } from '../exchange/exchange.ts';
 import type { ExchangeTypes } from '../exchange/registry.ts';
@@ -128,6 +128,7 @@ export class Topology implements MetadataListener {
   refreshQueue(destination: QueueDestination): void {
     const definition = destination.queue.definition;
     destination.queue.onDefinition(definition, this.parts.policies.ofQueue(definition));
+    if (this.updateJunction(destination)) this.currentGeneration++;
   }
 
   refreshExchange(exchange: Exchange): void {
@@ -135,7 +136,13 @@ export class Topology implements MetadataListener {
     if (JSON.stringify(policy) === JSON.stringify(exchange.policy)) return;
     exchange.policy = policy;
     exchange.alternateExchange = alternateExchangeOf(exchange.definition, policy);
+    this.updateJunction(exchange);
     this.currentGeneration++;
+  }
+
+  private updateJunction(member: Destination): boolean {
+    const { vhost } = member.kind === 'queue' ? member.queue.definition : member.definition;
+    return this.vhosts.get(vhost)?.junctions.update(member) === true;
   }
 
   private refreshLater(vhostName: string): void {
@@ -198,6 +205,7 @@ export class Topology implements MetadataListener {
     exchange.policy = this.parts.policies.ofExchange(definition);
     exchange.alternateExchange = alternateExchangeOf(definition, exchange.policy);
     vhost.exchanges.set(definition.name, exchange);
+    this.updateJunction(exchange);
     this.bindDangling(vhost);
   }
 
@@ -233,6 +241,7 @@ export class Topology implements MetadataListener {
     if (vhost === undefined || exchange === undefined) return;
     vhost.exchanges.delete(definition.name);
     exchange.onDeleted();
+    this.updateJunction(exchange);
     if (next === null) return;
     this.dropBindings(vhost, exchange.bindingsFrom);
     this.dropBindings(vhost, exchange.bindingsTo);
@@ -251,6 +260,7 @@ export class Topology implements MetadataListener {
     const destination = new QueueDestination(queue);
     vhost.queuesLike(definition).set(definition.name, destination);
     this.queuesById.set(definition.id, destination);
+    this.updateJunction(destination);
     this.starting.push(queue);
     this.bindDangling(vhost);
   }
@@ -262,6 +272,7 @@ export class Topology implements MetadataListener {
       present.queue = successor;
       this.starting.push(successor);
     }
+    this.updateJunction(present);
   }
 
   private removeQueue(definition: QueueDefinition): void {
@@ -281,6 +292,7 @@ export class Topology implements MetadataListener {
 
   private endQueue(destination: QueueDestination): void {
     destination.isGone = true;
+    this.updateJunction(destination);
     this.queuesById.delete(destination.queue.id);
     this.ending.push(destination.queue);
   }
@@ -303,6 +315,7 @@ export class Topology implements MetadataListener {
     destination.bindingsTo.add(binding);
     if (destination.kind === 'queue') destination.countBinding(definition, 1);
     vhost.bindings.set(key, binding);
+    vhost.junctions.onBindingAdded(binding);
   }
 
   /** Retries the bindings whose exchange or queue was missing. */
@@ -319,6 +332,7 @@ export class Topology implements MetadataListener {
     const binding = vhost?.bindings.get(key);
     if (vhost === undefined || binding === undefined) return;
     vhost.bindings.delete(key);
+    vhost.junctions.onBindingRemoved(binding);
     binding.source.table.remove(binding);
     binding.source.bindingsFrom.delete(binding);
     binding.destination.bindingsTo.delete(binding);

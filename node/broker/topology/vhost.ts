@@ -5,6 +5,7 @@ import type { Message } from '../../../proto/entry/message.ts';
 import type { Binding, QueueDestination } from '../exchange/binding.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import type { Identity } from '../front-end/session.ts';
+import { Junctions } from './junctions.ts';
 
 export interface TracedMessage {
   readonly type: 'published' | 'received';
@@ -33,6 +34,7 @@ export class Vhost {
   readonly bindings = new Map<string, Binding>();
   /** Bindings whose exchange or queue is missing, by the same key. They occur only in damaged metadata. */
   readonly danglingBindings = new Map<string, BindingDefinition>();
+  readonly junctions = new Junctions();
   /** Readers of the firehose on this node. Call `Topology.expireRoutes` after a change. */
   taps: readonly FirehoseTap[] = [];
 
