@@ -257,7 +257,7 @@ test('a busy consumer does not wait for a check that takes less than a period', 
     assert.ok(guard.admits());
     await setImmediate();
     waiting.shift()?.(true);
-    await setImmediate();
+    while (guard.progress !== null) await setImmediate();
   }
 });
 
@@ -280,7 +280,7 @@ test('a busy consumer waits when its last check is too old, and only once for a 
   }
   assert.equal(waiting.length, 1);
   waiting.shift()!(true);
-  await setImmediate();
+  while (guard.progress !== null) await setImmediate();
   answers.expire();
   assert.ok(!guard.admits());
 });

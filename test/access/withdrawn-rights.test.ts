@@ -179,6 +179,23 @@ describe('a withdrawn right', { concurrency: true }, () => {
     assert.equal(await get(), false);
   });
 
+  for (const [user, target, extend] of [
+    ['binding', ['amq.match', 'k'], (channel) => channel.bindQueue('binding', 'amq.match', '')],
+    ['alternate', ['later', 'k'], (channel) => channel.assertExchange('later', 'direct', { alternateExchange: 'x' })],
+    ['letters', ['', 'later'], (channel) => channel.assertQueue('later', { deadLetterExchange: 'x' })],
+  ] as [string, string[], (channel: amqp.Channel) => Promise<unknown>][]) {
+    test(`keeps a user from leading its topic on to a running consumer (${user})`, async (t) => {
+      await prepare(user);
+      const { channel } = await channelOf(t, user);
+      const [deadLetterExchange, deadLetterRoutingKey] = target as [string, string];
+      await channel.on('error', () => {}).assertQueue(`${user}-in`, { deadLetterExchange, deadLetterRoutingKey });
+      await channel.bindQueue(`${user}-in`, 'amq.topic', 'secret');
+      await limitTopics(user, '^news');
+      await channel.bindQueue(user, 'amq.topic', 'news');
+      await assert.rejects(extend(channel), /topic 'secret'.*whose binding leads to /);
+    });
+  }
+
   test('leaves a durable queue to its user, who could no longer bind it to an exchange without topics', async (t) => {
     await prepare('reduced');
     const { channel } = await channelOf(t, 'reduced');

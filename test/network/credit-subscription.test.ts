@@ -269,7 +269,7 @@ for (const [event, node] of [
       let decide = (): boolean => true;
       const rights = { ...two[node].identity().rights, guards, mayEnterVhost: () => true, isAllowed: () => decide() };
       const session = two[node].session({ rights });
-      session.watch.connection = { identity: session.identity } as typeof session.watch.connection;
+      Object.assign(session.watch, { connection: { identity: session.identity } });
       const receiver = attach({}, 'q', session);
       two.settle();
       const asked = Promise.withResolvers<void>();

@@ -16,6 +16,7 @@ import type { Refusal } from '../base/refusal.ts';
 import type { Identity, ReadTopic } from '../front-end/session.ts';
 import { explained, permissionRefusal, topicRefusal } from '../publishing/permissions.ts';
 import type { Queue } from '../queue/queue.ts';
+import { bindingsLeadingTo, type Start } from '../topology/junctions.ts';
 import type { SessionContext } from './session-context.ts';
 
 export type RightsContext = Pick<SessionContext, 'topology' | 'sessionExchange'>;
@@ -57,20 +58,41 @@ export function sessionRefusal(
 }
 
 /** Returns a question for each subscription of the user that leads to the queue in any way. */
-export function* ownBindingQuestions(
+export function ownBindingQuestions(
   context: RightsContext,
   identity: Identity,
   queue: QueueDefinition,
 ): Generator<Question> {
+  return questionsAt(context, identity, { kind: 'queue', name: queue.name }, queue.isExclusive || queue.isAutoDelete);
+}
+
+/**
+ * Checks a new binding, or a new queue or exchange that passes its messages on. It could lead a subscription to a consumer
+ * that is already running. With a login server, such consumers are checked again anyway.
+ * @throws Refusal access-refused
+ */
+export function checkWayOnward(context: RightsContext, identity: Identity, start: Start): void {
+  if (identity.rights.guards !== undefined) return;
+  for (const refusalOf of questionsAt(context, identity, start, false)) {
+    const refusal = refusalOf();
+    if (refusal !== null) throw refusal;
+  }
+}
+
+function* questionsAt(
+  context: RightsContext,
+  identity: Identity,
+  start: Start,
+  isTemporary: boolean,
+): Generator<Question> {
   if (identity.clientId !== undefined) return; // MQTT checks its subscriptions, which have a client id and a filter
   const vhost = context.topology.vhosts.get(identity.vhost);
-  const destination = vhost?.queues.get(queue.name);
-  if (vhost === undefined || destination === undefined) return;
-  const isTemporary = queue.isExclusive || queue.isAutoDelete;
-  for (const binding of vhost.junctions.bindingsLeadingTo(destination, identity.user)) {
+  if (vhost === undefined) return;
+  const place = start.kind === 'binding' ? `exchange '${start.definition.source}'` : `${start.kind} '${start.name}'`;
+  for (const binding of bindingsLeadingTo(vhost, start, identity.user)) {
     if (!isLoginOf(binding.user, identity)) continue;
     if (!isTemporary && vhost.exchanges.get(binding.source)?.type.hasTopicPermissions !== true) continue;
-    yield () => explained(bindingRefusal(context, identity, binding), `, whose binding leads to queue '${queue.name}'`);
+    yield () => explained(bindingRefusal(context, identity, binding), `, whose binding leads to ${place}`);
   }
 }
 

@@ -22,6 +22,11 @@ interface Trail {
   readonly exit: Exchange | null;
 }
 
+/** Where a walk begins: at a queue, an exchange or a binding. None of them needs to exist yet. */
+export type Start =
+  | { readonly kind: 'queue' | 'exchange'; readonly name: string }
+  | ({ readonly kind: 'binding' } & Pick<Binding, 'source' | 'definition'>);
+
 const UNKNOWN: Trail = { key: null, exit: null };
 
 /** The queues and exchanges that pass their messages on to the same exchange, with the same fixed key or without one. */
@@ -112,45 +117,53 @@ export class Junctions {
     byKey.delete(junction.key);
     if (byKey.size === 0) this.into.delete(junction.exchange);
   }
+}
 
-  /** Returns the bindings that lead to a queue, and that a user with a name like this one has made. */
-  bindingsLeadingTo(queue: QueueDestination, user: string): ReadonlySet<BindingDefinition> {
-    return new Walk(this.into, user).from(queue);
-  }
+interface Vhost {
+  readonly exchanges: ReadonlyMap<string, Exchange>;
+  readonly queues: ReadonlyMap<string, QueueDestination>;
+  readonly junctions: Junctions;
+}
+
+/** Returns the bindings that lead to the start, and that a user with a name like this one has made. */
+export function bindingsLeadingTo(vhost: Vhost, start: Start, user: string): ReadonlySet<BindingDefinition> {
+  return new Walk(vhost, user).from(start);
 }
 
 class Walk {
+  private readonly vhost: Vhost;
   private readonly into: Junctions['into'];
   private readonly user: string;
   private readonly found = new Set<BindingDefinition>();
   private readonly trails = new Map<Exchange | Junction, Trail[]>();
   private readonly pending: (readonly [Exchange | Junction, Trail])[] = [];
 
-  constructor(into: Junctions['into'], user: string) {
-    this.into = into;
+  constructor(vhost: Vhost, user: string) {
+    this.vhost = vhost;
+    this.into = vhost.junctions.into;
     this.user = normalisedName(user);
   }
 
-  from(queue: QueueDestination): ReadonlySet<BindingDefinition> {
-    this.visitQueue(queue, UNKNOWN);
+  from(start: Start): ReadonlySet<BindingDefinition> {
+    if (start.kind === 'binding') this.follow(start, UNKNOWN);
+    else if (start.kind === 'queue') this.visitQueue(start.name, UNKNOWN);
+    else this.visitExchange(start.name, UNKNOWN);
     for (const [place, trail] of this.pending) {
       if (place instanceof Junction) this.visitJunction(place, trail);
-      else this.visitExchange(place, trail);
+      else if (!place.isGone) this.visitExchange(place.definition.name, trail);
     }
     return this.found;
   }
 
-  private visitQueue({ bindingsTo, queue }: QueueDestination, trail: Trail): void {
-    for (const binding of bindingsTo.values()) this.follow(binding, trail);
-    const { name } = queue.definition;
+  private visitQueue(name: string, trail: Trail): void {
+    for (const binding of this.vhost.queues.get(name)?.bindingsTo.values() ?? []) this.follow(binding, trail);
     this.reach(this.into.get('')?.get(name), UNKNOWN);
     this.reach(this.into.get('')?.get(null), { key: name, exit: trail.exit });
   }
 
-  private visitExchange({ bindingsTo, definition, isGone }: Exchange, trail: Trail): void {
-    if (isGone) return;
-    for (const binding of bindingsTo) this.follow(binding, trail);
-    const byKey = this.into.get(definition.name);
+  private visitExchange(name: string, trail: Trail): void {
+    for (const binding of this.vhost.exchanges.get(name)?.bindingsTo ?? []) this.follow(binding, trail);
+    const byKey = this.into.get(name);
     if (byKey === undefined) return;
     for (const key of trail.key === null ? byKey.keys() : [trail.key, null]) {
       this.reach(byKey.get(key), key === null ? trail : UNKNOWN);
@@ -160,7 +173,7 @@ class Walk {
   private visitJunction(junction: Junction, trail: Trail): void {
     for (const exchange of junction.exchanges) this.reach(exchange, trail);
     if (junction.queues.size > 1) this.visitQueues(junction, trail);
-    else for (const queue of junction.queues.values()) this.visitQueue(queue, trail);
+    else for (const name of junction.queues.keys()) this.visitQueue(name, trail);
   }
 
   /** Like `visitQueue` for each queue, but takes all bindings of a source in one step, regardless of their keys. */
@@ -178,7 +191,7 @@ class Walk {
     }
   }
 
-  private follow({ source, definition }: Binding, trail: Trail): void {
+  private follow({ source, definition }: Pick<Binding, 'source' | 'definition'>, trail: Trail): void {
     if (source === trail.exit) return;
     if (normalisedName(definition.user) === this.user) this.found.add(definition);
     const { routingKey } = definition;

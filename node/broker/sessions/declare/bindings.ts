@@ -10,7 +10,7 @@ import { preconditionFailed } from '../../base/refusal.ts';
 import type { BindingRequest, Identity } from '../../front-end/session.ts';
 import { checkPermission, checkWayInto, topicRefusal } from '../../publishing/permissions.ts';
 import type { Vhost } from '../../topology/vhost.ts';
-import { checkQueuePermission, sessionRefusal } from '../queue-rights.ts';
+import { checkQueuePermission, checkWayOnward, sessionRefusal } from '../queue-rights.ts';
 import { propose, type SessionContext, vhostOf } from '../session-context.ts';
 import { checkOwner } from './declare-queue.ts';
 
@@ -26,6 +26,7 @@ export async function bind(context: SessionContext, identity: Identity, request:
   checkExclusive(vhost, identity, binding);
   if (vhost.bindings.has(bindingKey(binding))) return;
   if (queue === null) checkWayInto(identity, vhost.exchanges.get(binding.destination), null);
+  checkWayOnward(context, identity, { kind: 'binding', source, definition: binding });
   const reply = await propose(context, { type: 'declare-binding', binding });
   if (reply.type === 'refused') throw preconditionFailed(reply.reason);
   // The source or destination was deleted meanwhile. The bind fails even if it has been declared again since.
