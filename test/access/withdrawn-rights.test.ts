@@ -119,9 +119,11 @@ describe('a withdrawn right', { concurrency: true }, () => {
       [
         'dead letters that return to the topic exchange with an allowed key',
         'direct',
-        keyed('amq.topic', 'news.OUT'),
+        keyed('amq.topic', 'news.IN'),
         true,
       ],
+      ['dead letters that match a pattern', 'direct', keyed('amq.topic', 'OUT'), true],
+      ['dead letters that match no pattern', 'direct', keyed('amq.topic', 'other'), false],
       ['dead letters and an alternate exchange', 'fanout', { 'dead-letter-exchange': 'FIRST' }, true],
       ['dead letters for another queue of the exchange', 'direct', keyed('X', 'other'), false],
       ['dead letters for another queue', 'direct', keyed('', 'other'), false],
@@ -142,7 +144,8 @@ describe('a withdrawn right', { concurrency: true }, () => {
         await operator.assertQueue(own('IN'), { arguments: origin === 'arguments' ? values : {} });
         await operator.assertQueue(own('OUT'), { deadLetterExchange: '', deadLetterRoutingKey: own('IN') });
         await operator.bindQueue(own('OUT'), own('X'), 'out');
-        await operator.bindQueue(own('OUT'), 'amq.topic', own('news.OUT'));
+        await operator.bindQueue(own('OUT'), 'amq.topic', own('news.IN'));
+        await operator.bindQueue(own('OUT'), 'amq.topic', own('#.OUT.#'));
         const { channel } = await channelOf(t, user);
         await channel.on('error', () => {}).bindQueue(own('IN'), 'amq.topic', 'secret');
         await limitTopics(user, '^news');

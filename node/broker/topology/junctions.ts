@@ -11,13 +11,15 @@ import { normalisedName } from '../../access/user-names.ts';
 import type { Binding, Destination, QueueDestination } from '../exchange/binding.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 
-/** The walk enters an exchange with at most this many trails, and then once without any knowledge. */
-const TRAILS_MAX = 8;
+/** The walk enters an exchange with at most this many trails, and then without their keys. */
+const TRAILS_MAX = 32;
 
 /** What is known about the messages that go from here to the queue. It ends where a dead letter gets a fixed key. */
 interface Trail {
   /** A routing key that they have. */
   readonly key: string | null;
+  /** A text that one of their keys contains. */
+  readonly part: string;
   /** A topic exchange that they pass later. If they had been there before, they would have taken the same way then. */
   readonly exit: Exchange | null;
 }
@@ -27,7 +29,7 @@ export type Start =
   | { readonly kind: 'queue' | 'exchange'; readonly name: string }
   | ({ readonly kind: 'binding' } & Pick<Binding, 'source' | 'definition'>);
 
-const UNKNOWN: Trail = { key: null, exit: null };
+const UNKNOWN: Trail = { key: null, part: '', exit: null };
 
 /** The queues and exchanges that pass their messages on to the same exchange, with the same fixed key or without one. */
 class Junction {
@@ -158,7 +160,7 @@ class Walk {
   private visitQueue(name: string, trail: Trail): void {
     for (const binding of this.vhost.queues.get(name)?.bindingsTo.values() ?? []) this.follow(binding, trail);
     this.reach(this.into.get('')?.get(name), UNKNOWN);
-    this.reach(this.into.get('')?.get(null), { key: name, exit: trail.exit });
+    this.reach(this.into.get('')?.get(null), { ...trail, key: name });
   }
 
   private visitExchange(name: string, trail: Trail): void {
@@ -166,7 +168,7 @@ class Walk {
     const byKey = this.into.get(name);
     if (byKey === undefined) return;
     for (const key of trail.key === null ? byKey.keys() : [trail.key, null]) {
-      this.reach(byKey.get(key), key === null ? trail : UNKNOWN);
+      if (key === null || key.includes(trail.part)) this.reach(byKey.get(key), key === null ? trail : UNKNOWN);
     }
   }
 
@@ -181,7 +183,7 @@ class Walk {
     for (const [source, byUser] of bindings) {
       if (source === trail.exit) continue;
       for (const { definition } of byUser.get(this.user) ?? []) this.found.add(definition);
-      this.reach(source, { key: trail.key, exit: trail.exit ?? exitOf(source) });
+      this.reach(source, { ...trail, exit: trail.exit ?? exitOf(source) });
     }
     const byName = this.into.get('');
     if (byName === undefined) return;
@@ -195,18 +197,27 @@ class Walk {
     if (source === trail.exit) return;
     if (normalisedName(definition.user) === this.user) this.found.add(definition);
     const { routingKey } = definition;
-    const isExact = source.definition.type === 'direct' || (exitOf(source) !== null && !/[*#]/.test(routingKey));
-    this.reach(source, { key: isExact ? routingKey : trail.key, exit: trail.exit ?? exitOf(source) });
+    const exit = exitOf(source);
+    const parts = exit === null ? [] : routingKey.split(/\.?[*#]\.?/);
+    const key = source.definition.type === 'direct' || parts.length === 1 ? routingKey : trail.key;
+    const part = parts.reduce((longest, next) => (next.length > longest.length ? next : longest), trail.part);
+    this.reach(source, { key, part, exit: trail.exit ?? exit });
   }
 
   private reach(place: Exchange | Junction | undefined, trail: Trail): void {
     if (place === undefined) return;
     const known = this.trails.getOrInsertComputed(place, () => []);
-    if (known.some(({ key, exit }) => (key ?? trail.key) === trail.key && (exit ?? trail.exit) === trail.exit)) return;
-    const next = known.length < TRAILS_MAX ? trail : UNKNOWN;
+    if (known.some((other) => includes(other, trail))) return;
+    const next =
+      known.length < TRAILS_MAX ? trail : { ...UNKNOWN, exit: known.length === TRAILS_MAX ? trail.exit : null };
     known.push(next);
     this.pending.push([place, next]);
   }
+}
+
+/** Returns whether a walk with the first trail finds all that a walk with the second one would find. */
+function includes({ key, part, exit }: Trail, other: Trail): boolean {
+  return (key ?? other.key) === other.key && other.part.includes(part) && (exit ?? other.exit) === other.exit;
 }
 
 function exitOf(exchange: Exchange): Exchange | null {
