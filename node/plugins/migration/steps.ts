@@ -43,6 +43,8 @@ const FORCED_MS = 10_000;
 /** An operation must end within 30 s. */
 const CALL_MS = 27_000;
 const LAST_RESORT = 'If you cannot change that broker, stop it: --force then leaves its messages there.';
+const NO_WAY_BACK =
+  'Outdated limits on the old broker could drop messages. Correct the cause, or stay on Warren with finish --force.';
 const NO_REDELIVERY =
   'With their delivery limit of 0, these queues would drop what their consumers hold. Raise it, or stop the consumers.';
 const NOTHING: Left = { applications: [], waiting: [], unknown: [], advice: [] };
@@ -250,8 +252,8 @@ export class Steps {
     let isUnchecked = false;
     const prepared = await this.prepare(request, source, access, ender).catch(async (error: unknown) => {
       tolerated(error);
-      isUnchecked = request.side === 'warren';
-      if (isUnchecked) await checkMayLeave(source, request, errorText(error));
+      await checkMayLeave(source, request, errorText(error));
+      isUnchecked = true;
       return null;
     });
     if (prepared?.refusal && !request.isForced) return prepared.refusal;
@@ -378,8 +380,12 @@ function refuseLoss(queues: readonly string[], reason: string): void {
   throw new AdminRefusal('invalid', `${queues.slice(0, NAMES_MAX).join(', ')}${more}: ${reason}`);
 }
 
-/** An old broker that cannot be checked is left only when it is gone, and then as a whole. @throws MigrationFault */
-async function checkMayLeave(source: Source, { vhost }: EndRequest, fault: string): Promise<void> {
+/**
+ * An old broker that cannot be checked gets no messages. It is left only when it is gone, and then as a whole.
+ * @throws MigrationFault
+ */
+async function checkMayLeave(source: Source, { side, vhost }: EndRequest, fault: string): Promise<void> {
+  if (side === 'source') throw new MigrationFault(`${fault} ${NO_WAY_BACK}`);
   const { amqp, nodes } = source.targets!;
   const greetings = addressesOf(amqp, 'amqp', nodes).map(({ url }) => greetingOf(source, url).catch(() => null));
   if ((await Promise.all(greetings)).some((it) => it !== null && !it.isOwn)) {

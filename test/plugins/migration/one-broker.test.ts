@@ -225,6 +225,27 @@ test('finish --force moves nothing while the limits of a running old broker cann
   assert.deepEqual([await countOf(old), await countOf(warren)], [0, 3]);
 });
 
+test('abort --force moves nothing back while the old broker has not got the limits of Warren', async (t) => {
+  const old = await startOldCluster(t);
+  const warren = await startApiNode(t);
+  const step = async (input: object) =>
+    (await warren.api.request('POST', '/api/operations/migration_step', input)).text;
+  const limit = ({ api }: ApiNode, length: number) =>
+    api.ok('PUT', '/api/policies/%2F/p', { pattern: '^jobs$', definition: { 'max-length': length } });
+  await old.api.ok('PUT', JOBS, {});
+  await old.api.ok('POST', '/api/bindings/%2F/e/amq.direct/q/jobs', { routing_key: 'job' });
+  await limit(old, 1);
+  await step({ step: 'start', url: old.nodes[0]!.url });
+  await eventually(true, async () => /"switched"/.test(await step({ step: 'finish', only_vhost: '/' })));
+  await limit(warren, 5);
+  for (let n = 0; n < 3; n++) await warren.api.ok('POST', PUBLISH, MESSAGE);
+  old.failingPath = 'definitions';
+  assert.match(await step({ step: 'abort', force: true }), /status 500.*finish --force/);
+  old.failingPath = null;
+  await eventually(true, async () => /"ended"/.test(await step({ step: 'abort', force: true })));
+  assert.equal(await countOf(old), 3);
+});
+
 test('finish --force does not close a consumer whose messages a delivery limit of 0 would drop', async (t) => {
   const { warren, old, control } = await migrating(t);
   const connection = (await amqp.connect(warren.amqpUrl)).on('error', () => {});
