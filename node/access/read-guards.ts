@@ -13,7 +13,7 @@
  */
 import { Slices } from '../base/slices.ts';
 import { WaitingLine } from '../base/waiting-line.ts';
-import { whenDecided } from './access.ts';
+import { Undecided } from './access.ts';
 
 export const HOLD_MS_MAX = 1000;
 /** Maximum number of checks that wait for a server. It is below the number of connections, so that logins still get one. */
@@ -27,15 +27,14 @@ export type ReadCheck = () => void;
 
 interface Answers {
   readonly renewal: Promise<void>;
-  readonly clears: number;
 }
 
 /** The running check of one consumer. */
 interface Progress {
   /** The remaining questions. */
   readonly checks: Iterator<ReadCheck, undefined>;
-  /** The value of `Answers.clears` at its start. */
-  readonly clears: number;
+  /** The value of `ReadGuards.expiryCount` at its start. */
+  readonly expiryCount: number;
   /** Turns that run or are in the line. */
   openTurns: number;
 }
@@ -49,6 +48,7 @@ export class ReadGuards {
   private readonly periodMs: number;
   private timer: NodeJS.Timeout | undefined;
   private runningCount = 0;
+  private expiryCount = 0;
 
   constructor(answers: Answers, ttlMs: number) {
     this.answers = answers;
@@ -67,6 +67,7 @@ export class ReadGuards {
   /** Makes the next delivery of every consumer wait for a check. */
   expire(): void {
     this.period += 2;
+    this.expiryCount++;
   }
 
   stop(): void {
@@ -83,7 +84,7 @@ export class ReadGuards {
     await undefined; // a consumer must not end inside a delivery
     const slices = new Slices();
     for (let guard = this.line.takeNext(0); guard !== null; guard = this.line.takeNext(0)) {
-      guard.progress ??= { checks: Iterator.from(guard.checks()), clears: this.answers.clears, openTurns: 1 };
+      guard.progress ??= { checks: Iterator.from(guard.checks()), expiryCount: this.expiryCount, openTurns: 1 };
       const { progress } = guard;
       const turn = Array.from({ length: QUESTIONS_PER_TURN }, () => progress.checks.next().value);
       if (turn.at(-1) !== undefined) {
@@ -92,13 +93,11 @@ export class ReadGuards {
       }
       for (const check of turn) {
         if (check === undefined) break;
-        const overdue = setInterval(this.openAll, HOLD_MS_MAX).unref();
-        await whenDecided(() => this.checkAndRenew(check));
-        clearInterval(overdue);
+        await this.checkAndRenew(check);
         await slices.pause();
       }
       if (--progress.openTurns > 0) continue;
-      guard.onChecked(progress.clears === this.answers.clears ? this.period : this.period - 1);
+      guard.onChecked(progress.expiryCount === this.expiryCount ? this.period : this.period - 1);
     }
     this.runningCount--;
   }
@@ -108,11 +107,24 @@ export class ReadGuards {
   };
 
   private async checkAndRenew(check: ReadCheck): Promise<void> {
-    const { renewal } = this.answers;
-    check();
-    if (renewal === this.answers.renewal) return;
-    await this.answers.renewal;
-    check();
+    for (;;) {
+      try {
+        const { renewal } = this.answers;
+        check();
+        if (renewal === this.answers.renewal) return;
+        await this.waitFor(this.answers.renewal);
+        return check();
+      } catch (error) {
+        if (!(error instanceof Undecided)) throw error;
+        await this.waitFor(error.decided);
+      }
+    }
+  }
+
+  private async waitFor(answer: Promise<void>): Promise<void> {
+    const overdue = setInterval(this.openAll, HOLD_MS_MAX).unref();
+    await answer;
+    clearInterval(overdue);
   }
 }
 

@@ -207,6 +207,39 @@ test('a consumer waits for its turn while the server answers, and at most a seco
   assert.equal(admitted(), 200);
 });
 
+test('each answer of a check has its own second', async (t) => {
+  const { answers, waiting, checkOf } = guardsOf(t);
+  const parts = ['exchange', 'topic', 'other topic'].map(checkOf);
+  const check = (): void => {
+    for (const part of parts) part();
+  };
+  const guard = answers.guards.create(() => [check], t.mock.fn());
+  t.mock.timers.enable({ apis: ['setTimeout', 'setInterval'] });
+  answers.expire();
+  assert.ok(!guard.admits());
+  for (const _ of parts) {
+    while (waiting.length === 0) await setImmediate();
+    t.mock.timers.tick(HOLD_MS_MAX - 1);
+    assert.ok(!guard.admits());
+    waiting.shift()!(true);
+  }
+  while (!guard.admits()) await setImmediate();
+});
+
+test('a check during which an answer has turned into a denial is repeated', async (t) => {
+  const { answers, waiting, create } = guardsOf(t);
+  const guard = create('any key');
+  answers.expire();
+  assert.ok(!guard.admits());
+  while (waiting.length === 0) await setImmediate();
+  answers.guards.expire();
+  waiting.shift()!(true);
+  while (guard.progress !== null) await setImmediate();
+  const { mock } = t.mock.method(answers.guards, 'enqueue');
+  guard.admits();
+  assert.equal(mock.callCount(), 1);
+});
+
 test('consumers with a thousand bindings do not hold the delivery of another one', async (t) => {
   const { answers, waiting, create, checkOf } = guardsOf(t);
   const checks = Array.from({ length: 1000 }, (_, index) => checkOf(String(index)));

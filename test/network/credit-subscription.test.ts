@@ -264,7 +264,7 @@ for (const [event, node] of [
     const answer = isAllowed ? 'allows' : 'denies';
     test(`after ${event}, deliveries on node ${node} still wait for a login server that ${answer} them`, async (t) => {
       const { two, attach, seen, grant } = await setUp(node, 3);
-      const guards = new ReadGuards({ renewal: Promise.resolve(), clears: 0 }, 3_600_000);
+      const guards = new ReadGuards({ renewal: Promise.resolve() }, 3_600_000);
       t.after(() => guards.stop());
       let decide = (): boolean => true;
       const rights = { ...two[node].identity().rights, guards, mayEnterVhost: () => true, isAllowed: () => decide() };
