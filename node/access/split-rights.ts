@@ -24,6 +24,10 @@ export class SplitRights implements Rights {
     return this.permissions.guards;
   }
 
+  get readingId(): Rights['readingId'] {
+    return this.permissions.readingId;
+  }
+
   get isUnanswered(): boolean {
     return this.permissions.isUnanswered === true;
   }

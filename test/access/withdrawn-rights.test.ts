@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { after, describe, type TestContext, test } from 'node:test';
 import amqp from 'amqplib';
 import rhea from 'rhea';
+import { UserRights } from '../../node/access/internal-permissions.ts';
 import { startNode } from '../../node/index.ts';
 import { ReasonCode } from '../../proto/mqtt/errors.ts';
 import { Code } from '../../proto/stream/frames.ts';
@@ -199,6 +200,38 @@ describe('a withdrawn right', { concurrency: true }, () => {
     });
   }
 
+  test('judges the subscription of an MQTT session with its client id, also for a reader of its dead letters', async (t) => {
+    const fields = { ...(await userWith(api, 'fleet', '^fleet\\.{client_id}\\.')), ...persistent('truck') };
+    const { connection, channel } = await channelOf(t, 'fleet');
+    const get = async () => (await connection.createChannel()).on('error', () => {}).get('fleet-dead');
+    await channel.assertQueue('fleet-dead');
+    const policy = { pattern: '^mqtt-subscription-truck', definition: keyed('', 'fleet-dead') };
+    await api.ok('PUT', '/api/policies/%2F/fleet', policy);
+    await subscriberOf(ports.mqtt!, 'fleet/truck/x', fields);
+    assert.equal(await get(), false);
+    await limitTopics('fleet', '^news');
+    await assert.rejects(get(), /topic 'fleet.truck.x'/);
+  });
+
+  test('refuses the dead letters of a binding that another token of the user has made', async (t) => {
+    const signer = new TestSigner();
+    const trusting = await startNode({ config: signer.settings });
+    t.after(() => trusting.stop());
+    const open = async (topics: string) => {
+      const token = await signer.sign({ scope: `mq.configure:*/* mq.write:*/* mq.read:*/*/${topics}` });
+      return (await channelOf(t, '', trusting.ports.amqp, token)).channel.on('error', () => {});
+    };
+    const [wide, narrow] = [await open('*'), await open('news')];
+    await wide.assertQueue('in', { deadLetterExchange: '', deadLetterRoutingKey: 'out' });
+    await wide.assertQueue('out');
+    await wide.bindQueue('in', 'amq.topic', 'news');
+    assert.equal(await narrow.get('out'), false);
+    await wide.bindQueue('in', 'amq.topic', 'secret');
+    await assert.rejects(narrow.get('out'), /topic 'secret'/);
+    assert.equal(await wide.get('out'), false);
+    await assert.rejects((await open('news')).get('out'), /topic 'secret'/);
+  });
+
   test('leaves a durable queue to its user, who could no longer bind it to an exchange without topics', async (t) => {
     await prepare('reduced');
     const { channel } = await channelOf(t, 'reduced');
@@ -306,3 +339,33 @@ describe('a withdrawn right', { concurrency: true }, () => {
     assert.match(String(errors), /403.*read access to queue 'orders'/);
   });
 });
+
+for (const [user, read, topics] of [
+  ['all', '.*', null],
+  ['prefix', '^prefix', null],
+  ['topics', '.*', '^k|^former'],
+  ['withdrawn', '.*', '^k'],
+] as const) {
+  test(`the checks for queues with a common dead-letter exchange are linear in their number (${user})`, async (t) => {
+    const count = 40;
+    await api.ok('PUT', `/api/users/${user}`, { password: 'pw', tags: '' });
+    await api.ok('PUT', `/api/permissions/%2F/${user}`, { configure: '.*', write: '.*', read });
+    const { channel } = await channelOf(t, user);
+    const [events, dead] = [`${user}-events`, `${user}-dead`];
+    await channel.assertExchange(events, 'topic');
+    await channel.assertExchange(dead, 'direct');
+    await channel.bindQueue((await channel.assertQueue('')).queue, events, 'former');
+    const limit = { exchange: events, write: '', read: topics };
+    if (topics !== null) await api.ok('PUT', `/api/topic-permissions/%2F/${user}`, limit);
+    const { mock } = t.mock.method(UserRights.prototype, 'isTopicAllowed');
+    for (let index = 0; index < count; index++) {
+      const [work, letters] = [`${events}${index}`, `${dead}${index}`];
+      await channel.assertQueue(work, { deadLetterExchange: dead });
+      await channel.bindQueue(work, events, `k${index}`);
+      await channel.assertQueue(letters);
+      await channel.bindQueue(letters, dead, `k${index}`);
+      await channel.consume(letters, () => {});
+    }
+    assert.ok(mock.callCount() <= 5 * count, `${mock.callCount()} questions`);
+  });
+}

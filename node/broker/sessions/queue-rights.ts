@@ -8,15 +8,22 @@
  *   the single subscriptions. In other protocols, the queue of a session therefore stands for all topics. Administrators
  *   are exempt, because they can give themselves any right, and their tokens often name no topics.
  */
-import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
-import { isSessionQueue } from '../../../cluster/metadata/subscription-queue.ts';
+import type { BindingDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import {
+  FILTER_ARGUMENT,
+  isSessionQueue,
+  memberOf,
+  sessionOfQueue,
+} from '../../../cluster/metadata/subscription-queue.ts';
+import { findField } from '../../../proto/amqp091/field-table.ts';
 import { ANY_KEY, type PermissionKind } from '../../access/access.ts';
 import { isLoginOf } from '../../access/user-names.ts';
 import type { Refusal } from '../base/refusal.ts';
+import type { Exchange } from '../exchange/exchange.ts';
 import type { Identity, ReadTopic } from '../front-end/session.ts';
 import { explained, permissionRefusal, topicRefusal } from '../publishing/permissions.ts';
 import type { Queue } from '../queue/queue.ts';
-import { bindingsLeadingTo, type Start } from '../topology/junctions.ts';
+import { type Start, Walk, type Way } from '../topology/junctions.ts';
 import type { SessionContext } from './session-context.ts';
 
 export type RightsContext = Pick<SessionContext, 'topology' | 'sessionExchange'>;
@@ -89,11 +96,57 @@ function* questionsAt(
   const vhost = context.topology.vhosts.get(identity.vhost);
   if (vhost === undefined) return;
   const place = start.kind === 'binding' ? `exchange '${start.definition.source}'` : `${start.kind} '${start.name}'`;
-  for (const binding of bindingsLeadingTo(vhost, start, identity.user)) {
-    if (!isLoginOf(binding.user, identity)) continue;
-    if (!isTemporary && vhost.exchanges.get(binding.source)?.type.hasTopicPermissions !== true) continue;
-    yield () => explained(bindingRefusal(context, identity, binding), `, whose binding leads to ${place}`);
+  const { user, rights } = identity;
+  const walk = new Walk(vhost, start, user);
+  const openSources = new Set<Exchange>();
+
+  /** @param asksForAnyKey A user who may bind `#` can get all messages of the exchange, so one answer covers all its bindings. */
+  function* questionsFor(ofOneSource: Iterable<Way>, asksForAnyKey: boolean): Generator<Question> {
+    for (const { source, definition } of ofOneSource) {
+      if (openSources.has(source) || !(isTemporary || source.type.hasTopicPermissions)) return;
+      if (!isLoginOf(definition.user, identity)) continue;
+      yield () => {
+        if (asksForAnyKey) {
+          const refusal = bindingRefusal(context, identity, { source: definition.source, routingKey: ANY_KEY });
+          if (refusal === null) openSources.add(source);
+          if (refusal?.kind !== 'access-refused') return refusal;
+        }
+        return explained(ownBindingRefusal(context, identity, definition), `, whose binding leads to ${place}`);
+      };
+    }
   }
+
+  const nearCount = walk.found.size;
+  for (const found of walk.found) yield* questionsFor('source' in found ? [found] : found, false);
+  if (!walk.goesFurther) return;
+  // The rest of the walk can be long. It is needless if the user could make all its bindings again.
+  const refused: ReadonlySet<Way>[] = [];
+  if (rights.readingId !== undefined) {
+    const isAllowed = ({ definition }: Way): boolean => ownBindingRefusal(context, identity, definition) === null;
+    const lists = isTemporary ? [vhost.topicBindings, vhost.otherBindings] : [vhost.topicBindings];
+    yield () => {
+      refused.push(...lists.map((list) => list.refused(user, rights.readingId, isAllowed)));
+      return null;
+    };
+    if (refused.length > 0 && refused.every(({ size }) => size === 0)) return;
+  }
+  walk.finish();
+  for (const found of walk.found.values().drop(nearCount)) {
+    const groups =
+      'source' in found ? [[found]] : refused.length === 0 ? [found] : refused.map((all) => found.intersection(all));
+    for (const group of groups) yield* questionsFor(group, rights.guards !== undefined);
+  }
+}
+
+/** Judges the subscription of an MQTT session as MQTT does, with its client id and its filter. */
+function ownBindingRefusal(context: RightsContext, identity: Identity, binding: BindingDefinition): Refusal | null {
+  const { source, routingKey, destinationKind, destination } = binding;
+  const isOfSession = source === context.sessionExchange && destinationKind === 'queue' && isSessionQueue(destination);
+  const clientId = isOfSession ? (sessionOfQueue(destination)?.clientId ?? memberOf(binding)) : null;
+  if (clientId === null) return bindingRefusal(context, identity, binding);
+  const filter = findField(binding.arguments, FILTER_ARGUMENT);
+  const topic = filter?.t === 'S' ? filter.v : null;
+  return bindingRefusal(context, { ...identity, clientId }, { source, routingKey, topic });
 }
 
 export function bindingRefusal({ topology }: RightsContext, identity: Identity, read: ReadTopic): Refusal | null {

@@ -5,7 +5,6 @@
  * A retry circle can connect thousands of queues. The walk from one of them leaves out the others if it can tell that their
  * messages take another way, see `Trail`.
  */
-import type { BindingDefinition } from '../../../cluster/metadata/definitions.ts';
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import { normalisedName } from '../../access/user-names.ts';
 import type { Binding, Destination, QueueDestination } from '../exchange/binding.ts';
@@ -24,10 +23,11 @@ interface Trail {
   readonly exit: Exchange | null;
 }
 
+export type Way = Pick<Binding, 'source' | 'definition'>;
+
 /** Where a walk begins: at a queue, an exchange or a binding. None of them needs to exist yet. */
 export type Start =
-  | { readonly kind: 'queue' | 'exchange'; readonly name: string }
-  | ({ readonly kind: 'binding' } & Pick<Binding, 'source' | 'definition'>);
+  { readonly kind: 'queue' | 'exchange'; readonly name: string } | ({ readonly kind: 'binding' } & Way);
 
 const UNKNOWN: Trail = { key: null, part: '', exit: null };
 
@@ -127,34 +127,36 @@ interface Vhost {
   readonly junctions: Junctions;
 }
 
-/** Returns the bindings that lead to the start, and that a user with a name like this one has made. */
-export function bindingsLeadingTo(vhost: Vhost, start: Start, user: string): ReadonlySet<BindingDefinition> {
-  return new Walk(vhost, user).from(start);
-}
-
-class Walk {
+/** Finds the bindings that lead to the start, and that a user with a name like this one has made. */
+export class Walk {
+  /** Single bindings, and sets of bindings with one source. Before `finish`, only the bindings at the start. */
+  readonly found = new Set<Way | ReadonlySet<Way>>();
   private readonly vhost: Vhost;
   private readonly into: Junctions['into'];
   private readonly user: string;
-  private readonly found = new Set<BindingDefinition>();
   private readonly trails = new Map<Exchange | Junction, Trail[]>();
   private readonly pending: (readonly [Exchange | Junction, Trail])[] = [];
 
-  constructor(vhost: Vhost, user: string) {
+  constructor(vhost: Vhost, start: Start, user: string) {
     this.vhost = vhost;
     this.into = vhost.junctions.into;
     this.user = normalisedName(user);
-  }
-
-  from(start: Start): ReadonlySet<BindingDefinition> {
     if (start.kind === 'binding') this.follow(start, UNKNOWN);
     else if (start.kind === 'queue') this.visitQueue(start.name, UNKNOWN);
     else this.visitExchange(start.name, UNKNOWN);
+  }
+
+  /** True if more can lead to the start than its own bindings. */
+  get goesFurther(): boolean {
+    const isFed = ({ bindingsTo, definition }: Exchange) => bindingsTo.size > 0 || this.into.has(definition.name);
+    return this.pending.some(([place]) => place instanceof Junction || isFed(place));
+  }
+
+  finish(): void {
     for (const [place, trail] of this.pending) {
       if (place instanceof Junction) this.visitJunction(place, trail);
       else if (!place.isGone) this.visitExchange(place.definition.name, trail);
     }
-    return this.found;
   }
 
   private visitQueue(name: string, trail: Trail): void {
@@ -178,11 +180,11 @@ class Walk {
     else for (const name of junction.queues.keys()) this.visitQueue(name, trail);
   }
 
-  /** Like `visitQueue` for each queue, but takes all bindings of a source in one step, regardless of their keys. */
+  /** Like `visitQueue` for each queue, but takes all bindings of a source in one step, regardless of their keys: CC can add others. */
   private visitQueues({ queues, bindings }: Junction, trail: Trail): void {
     for (const [source, byUser] of bindings) {
       if (source === trail.exit) continue;
-      for (const { definition } of byUser.get(this.user) ?? []) this.found.add(definition);
+      if (byUser.has(this.user)) this.found.add(byUser.get(this.user)!);
       this.reach(source, { ...trail, exit: trail.exit ?? exitOf(source) });
     }
     const byName = this.into.get('');
@@ -193,9 +195,10 @@ class Walk {
     }
   }
 
-  private follow({ source, definition }: Pick<Binding, 'source' | 'definition'>, trail: Trail): void {
+  private follow(binding: Way, trail: Trail): void {
+    const { source, definition } = binding;
     if (source === trail.exit) return;
-    if (normalisedName(definition.user) === this.user) this.found.add(definition);
+    if (normalisedName(definition.user) === this.user) this.found.add(binding);
     const { routingKey } = definition;
     const exit = exitOf(source);
     const parts = exit === null ? [] : routingKey.split(/\.?[*#]\.?/);

@@ -315,6 +315,7 @@ export class Topology implements MetadataListener {
     destination.bindingsTo.add(binding);
     if (destination.kind === 'queue') destination.countBinding(definition, 1);
     vhost.bindings.set(key, binding);
+    vhost.bindingsLike(binding).add(binding);
     vhost.junctions.onBindingAdded(binding);
   }
 
@@ -332,6 +333,7 @@ export class Topology implements MetadataListener {
     const binding = vhost?.bindings.get(key);
     if (vhost === undefined || binding === undefined) return;
     vhost.bindings.delete(key);
+    vhost.bindingsLike(binding).delete(binding);
     vhost.junctions.onBindingRemoved(binding);
     binding.source.table.remove(binding);
     binding.source.bindingsFrom.delete(binding);
