@@ -136,36 +136,19 @@ describe('with a login server', { concurrency: true }, () => {
     });
   }
 
-  for (const keys of ['their', 'fixed']) {
-    test(`a queue for all dead letters with ${keys} keys costs one question while its user may bind any key`, async (t) => {
-      const { server, operator, channel } = await start(t);
-      await operator.assertQueue('dead');
-      await operator.bindQueue('dead', 'amq.fanout', '');
-      for (let index = 0; index < 20; index++) {
-        const fixed = keys === 'fixed' && { deadLetterRoutingKey: `w${index}` };
-        await operator.assertQueue(`w${index}`, { deadLetterExchange: 'amq.fanout', ...fixed });
-        await channel.bindQueue(`w${index}`, 'amq.topic', `k${index}`);
-      }
-      const askedKeys = () => new Set(server.questions.flatMap((it) => /routing_key=([^&]*)/.exec(it)?.[1] ?? []));
-      await idle();
-      server.questions.length = 0;
-      await channel.get('w0');
-      assert.deepEqual(askedKeys(), new Set(['k0']));
-      server.questions.length = 0;
-      let count = 0;
-      await channel.consume('dead', () => count++, { noAck: true });
-      await idle();
-      operator.sendToQueue('dead', Buffer.alloc(0));
-      await waitFor(() => count === 1);
-      assert.deepEqual(askedKeys(), new Set(['%23']));
-
-      server.answer = (question) => (/routing_key=(%23|k19)/.test(question) ? 'deny' : 'allow');
-      await idle();
-      operator.sendToQueue('dead', Buffer.alloc(0));
-      assert.match(String(await once(channel, 'error')), /topic 'k19'/);
-      assert.equal(count, 1);
-    });
-  }
+  test('a queue for all dead letters costs no question about the bindings of other queues', async (t) => {
+    const { server, operator, channel } = await start(t);
+    await operator.assertQueue('dead');
+    await operator.assertQueue('work', { deadLetterExchange: '', deadLetterRoutingKey: 'dead' });
+    await channel.bindQueue('work', 'amq.topic', 'key');
+    const askedKeys = () => new Set(server.questions.flatMap((it) => /routing_key=([^&]*)/.exec(it)?.[1] ?? []));
+    await idle();
+    server.questions.length = 0;
+    await channel.get('dead');
+    assert.deepEqual(askedKeys(), new Set());
+    await channel.get('work');
+    assert.deepEqual(askedKeys(), new Set(['key']));
+  });
 
   test('an UNSUBSCRIBE behind an ACK passes no message to a revoked user', async (t) => {
     const { server, ports, operator, queue, publish } = await start(t);

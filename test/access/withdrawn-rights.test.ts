@@ -213,7 +213,7 @@ describe('a withdrawn right', { concurrency: true }, () => {
     await assert.rejects(get(), /topic 'fleet.truck.x'/);
   });
 
-  test('refuses the dead letters of a binding that another token of the user has made', async (t) => {
+  test('is not assumed if another token of the user has bound a queue with the same dead-letter queue', async (t) => {
     const signer = new TestSigner();
     const trusting = await startNode({ config: signer.settings });
     t.after(() => trusting.stop());
@@ -224,12 +224,9 @@ describe('a withdrawn right', { concurrency: true }, () => {
     const [wide, narrow] = [await open('*'), await open('news')];
     await wide.assertQueue('in', { deadLetterExchange: '', deadLetterRoutingKey: 'out' });
     await wide.assertQueue('out');
-    await wide.bindQueue('in', 'amq.topic', 'news');
-    assert.equal(await narrow.get('out'), false);
     await wide.bindQueue('in', 'amq.topic', 'secret');
-    await assert.rejects(narrow.get('out'), /topic 'secret'/);
-    assert.equal(await wide.get('out'), false);
-    await assert.rejects((await open('news')).get('out'), /topic 'secret'/);
+    assert.equal(await narrow.get('out'), false);
+    await assert.rejects(narrow.get('in'), /topic 'secret'/);
   });
 
   test('leaves a durable queue to its user, who could no longer bind it to an exchange without topics', async (t) => {

@@ -80,11 +80,11 @@ export class PluginBackend implements Backend {
           (backend) =>
             backend.mayUseResource !== undefined && backend.mayUseResource(user, { vhost, resource, name, permission }),
         ),
-      isTopicAllowed: ({ vhost, exchange, routingKey, kind: permission, clientId }) => {
-        const asker = clientId === null ? user : Object.freeze({ ...user, clientId });
-        const request = { vhost, exchange, routingKey, permission };
-        return decide((backend) => backend.mayUseTopic === undefined || backend.mayUseTopic(asker, request));
-      },
+      isTopicAllowed: ({ vhost, exchange, routingKey, kind: permission }) =>
+        decide(
+          (backend) =>
+            backend.mayUseTopic === undefined || backend.mayUseTopic(user, { vhost, exchange, routingKey, permission }),
+        ),
     };
   }
 

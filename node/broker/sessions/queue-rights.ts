@@ -2,13 +2,14 @@
  * The rights that a queue needs besides its own permissions, because of the topics whose messages reach it.
  *
  * - A binding to a topic exchange, and any binding of a temporary queue, is a subscription of the user who has made it. That
- *   user reads a queue to which the binding leads only while it could make the binding again. The bindings of other users
- *   can be part of the way, but need no right.
+ *   user reads the queue only while it could make the binding again. The bindings of other users need no right.
+ * - For internal users, that holds wherever the messages of a topic go from there, also as dead letters. Tokens of one name
+ *   can have different scopes, and a login server would have to be asked about every binding.
  * - An MQTT session can subscribe to any topic at any time, and its client takes each routing key for a topic. MQTT checks
  *   the single subscriptions. In other protocols, the queue of a session therefore stands for all topics. Administrators
  *   are exempt, because they can give themselves any right, and their tokens often name no topics.
  */
-import type { BindingDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import {
   FILTER_ARGUMENT,
   isSessionQueue,
@@ -19,14 +20,13 @@ import { findField } from '../../../proto/amqp091/field-table.ts';
 import { ANY_KEY, type PermissionKind } from '../../access/access.ts';
 import { isLoginOf } from '../../access/user-names.ts';
 import type { Refusal } from '../base/refusal.ts';
-import type { Exchange } from '../exchange/exchange.ts';
+import type { Binding, Destination } from '../exchange/binding.ts';
 import type { Identity, ReadTopic } from '../front-end/session.ts';
 import { explained, permissionRefusal, topicRefusal } from '../publishing/permissions.ts';
 import type { Queue } from '../queue/queue.ts';
-import { type Start, Walk, type Way } from '../topology/junctions.ts';
 import type { SessionContext } from './session-context.ts';
 
-export type RightsContext = Pick<SessionContext, 'topology' | 'sessionExchange'>;
+export type RightsContext = Pick<SessionContext, 'topology' | 'metadata' | 'sessionExchange'>;
 
 /** Checks one permission, which may have to wait for a server. @throws Undecided */
 export type Question = () => Refusal | null;
@@ -64,87 +64,64 @@ export function sessionRefusal(
   return explained(refusal, `: queue '${name}' belongs to an MQTT session`);
 }
 
-/** Returns a question for each subscription of the user that leads to the queue in any way. */
-export function ownBindingQuestions(
+/** Returns a question for each subscription of the user that leads to the queue, also through exchanges. */
+export function* ownBindingQuestions(
   context: RightsContext,
   identity: Identity,
   queue: QueueDefinition,
 ): Generator<Question> {
-  return questionsAt(context, identity, { kind: 'queue', name: queue.name }, queue.isExclusive || queue.isAutoDelete);
+  if (identity.clientId !== undefined) return; // MQTT checks its subscriptions, which have a client id and a filter
+  const { view } = context.metadata;
+  const exchanges = context.topology.vhosts.get(identity.vhost)?.exchanges;
+  const isTemporary = queue.isExclusive || queue.isAutoDelete;
+  const sources = new Set<string>();
+  function* into(kind: 'queue' | 'exchange', name: string): Generator<Question> {
+    for (const binding of [...view.bindingsTo(identity.vhost, kind, name)]) {
+      if (!isLoginOf(binding.user, identity)) continue;
+      sources.add(binding.source);
+      if (!isTemporary && exchanges?.get(binding.source)?.type.hasTopicPermissions !== true) continue;
+      yield () =>
+        explained(bindingRefusal(context, identity, binding), `, whose binding leads to queue '${queue.name}'`);
+    }
+  }
+  yield* into('queue', queue.name);
+  for (const source of sources) yield* into('exchange', source);
+  yield () => reachedRefusal(context, identity, 'queue', queue.name);
 }
 
 /**
- * Checks a new binding, or a new queue or exchange that passes its messages on. It could lead a subscription to a consumer
- * that is already running. With a login server, such consumers are checked again anyway.
- * @throws Refusal access-refused
+ * Checks a new way out of a queue or an exchange. It could lead a withdrawn topic to a consumer that is already running.
+ * @throws Refusal access-refused, Undecided
  */
-export function checkWayOnward(context: RightsContext, identity: Identity, start: Start): void {
-  if (identity.rights.guards !== undefined) return;
-  for (const refusalOf of questionsAt(context, identity, start, false)) {
-    const refusal = refusalOf();
-    if (refusal !== null) throw refusal;
-  }
+export function checkWayOnward(...question: Parameters<typeof reachedRefusal>): void {
+  const refusal = reachedRefusal(...question);
+  if (refusal !== null) throw refusal;
 }
 
-function* questionsAt(
+/** Returns the refusal of a topic binding that the user could not make again, if its messages can get there. */
+function reachedRefusal(
   context: RightsContext,
   identity: Identity,
-  start: Start,
-  isTemporary: boolean,
-): Generator<Question> {
-  if (identity.clientId !== undefined) return; // MQTT checks its subscriptions, which have a client id and a filter
-  const vhost = context.topology.vhosts.get(identity.vhost);
-  if (vhost === undefined) return;
-  const place = start.kind === 'binding' ? `exchange '${start.definition.source}'` : `${start.kind} '${start.name}'`;
-  const { user, rights } = identity;
-  const walk = new Walk(vhost, start, user);
-  const openSources = new Set<Exchange>();
-
-  /** @param asksForAnyKey A user who may bind `#` can get all messages of the exchange, so one answer covers all its bindings. */
-  function* questionsFor(ofOneSource: Iterable<Way>, asksForAnyKey: boolean): Generator<Question> {
-    for (const { source, definition } of ofOneSource) {
-      if (openSources.has(source) || !(isTemporary || source.type.hasTopicPermissions)) return;
-      if (!isLoginOf(definition.user, identity)) continue;
-      yield () => {
-        if (asksForAnyKey) {
-          const refusal = bindingRefusal(context, identity, { source: definition.source, routingKey: ANY_KEY });
-          if (refusal === null) openSources.add(source);
-          if (refusal?.kind !== 'access-refused') return refusal;
-        }
-        return explained(ownBindingRefusal(context, identity, definition), `, whose binding leads to ${place}`);
-      };
-    }
-  }
-
-  const nearCount = walk.found.size;
-  for (const found of walk.found) yield* questionsFor('source' in found ? [found] : found, false);
-  if (!walk.goesFurther) return;
-  // The rest of the walk can be long. It is needless if the user could make all its bindings again.
-  const refused: ReadonlySet<Way>[] = [];
-  if (rights.readingId !== undefined) {
-    const isAllowed = ({ definition }: Way): boolean => ownBindingRefusal(context, identity, definition) === null;
-    const lists = isTemporary ? [vhost.topicBindings, vhost.otherBindings] : [vhost.topicBindings];
-    yield () => {
-      refused.push(...lists.map((list) => list.refused(user, rights.readingId, isAllowed)));
-      return null;
-    };
-    if (refused.length > 0 && refused.every(({ size }) => size === 0)) return;
-  }
-  walk.finish();
-  for (const found of walk.found.values().drop(nearCount)) {
-    const groups =
-      'source' in found ? [[found]] : refused.length === 0 ? [found] : refused.map((all) => found.intersection(all));
-    for (const group of groups) yield* questionsFor(group, rights.guards !== undefined);
-  }
+  kind: Destination['kind'],
+  name: string,
+): Refusal | null {
+  const { readingId } = identity.rights;
+  if (readingId === undefined || identity.clientId !== undefined) return null;
+  const { vhosts, generation } = context.topology;
+  const isAllowed = (binding: Binding): boolean => subscriptionRefusal(context, identity, binding) === null;
+  const bindings = vhosts.get(identity.vhost)?.topicBindings;
+  const origin = bindings?.reachOfRefused(identity.user, readingId, generation, isAllowed)?.[kind].get(name);
+  if (origin === undefined) return null;
+  return explained(subscriptionRefusal(context, identity, origin), `, whose binding leads to ${kind} '${name}'`);
 }
 
 /** Judges the subscription of an MQTT session as MQTT does, with its client id and its filter. */
-function ownBindingRefusal(context: RightsContext, identity: Identity, binding: BindingDefinition): Refusal | null {
-  const { source, routingKey, destinationKind, destination } = binding;
+function subscriptionRefusal(context: RightsContext, identity: Identity, { definition }: Binding): Refusal | null {
+  const { source, routingKey, destinationKind, destination } = definition;
   const isOfSession = source === context.sessionExchange && destinationKind === 'queue' && isSessionQueue(destination);
-  const clientId = isOfSession ? (sessionOfQueue(destination)?.clientId ?? memberOf(binding)) : null;
-  if (clientId === null) return bindingRefusal(context, identity, binding);
-  const filter = findField(binding.arguments, FILTER_ARGUMENT);
+  const clientId = isOfSession ? (sessionOfQueue(destination)?.clientId ?? memberOf(definition)) : null;
+  if (clientId === null) return bindingRefusal(context, identity, definition);
+  const filter = findField(definition.arguments, FILTER_ARGUMENT);
   const topic = filter?.t === 'S' ? filter.v : null;
   return bindingRefusal(context, { ...identity, clientId }, { source, routingKey, topic });
 }

@@ -1,44 +1,65 @@
 /**
- * The bindings that each user has made in a vhost. It remembers which of them the user's rights allow, so that each binding
- * is checked once, until these rights change.
+ * The topic bindings that each user has made in a vhost. It remembers which of them the user's rights allow, so that each
+ * binding is checked once, until these rights change.
  */
 import type { Binding } from '../exchange/binding.ts';
+import { type Reach, reachOf } from './reach.ts';
+import type { Vhost } from './vhost.ts';
 
-interface OfUser {
-  readonly all: Set<Binding>;
-  /** What is known for the rights with this `Rights.readingId`. The remaining bindings are allowed. */
-  known: { readonly readingId: unknown; readonly unchecked: Set<Binding>; readonly refused: Set<Binding> } | null;
+/** What is known for the rights with one `Rights.readingId`. The remaining bindings are allowed. */
+interface Verdicts {
+  readonly readingId: object;
+  readonly unchecked: Set<Binding>;
+  readonly refused: Set<Binding>;
+  reach: (Reach & { readonly generation: number }) | null;
 }
 
 export class BindingsByUser {
-  private readonly byUser = new Map<string, OfUser>();
+  private readonly vhost: Vhost;
+  private readonly byUser = new Map<string, { readonly all: Set<Binding>; verdicts: Verdicts | null }>();
+
+  constructor(vhost: Vhost) {
+    this.vhost = vhost;
+  }
 
   add(binding: Binding): void {
-    const own = this.byUser.getOrInsertComputed(binding.definition.user, () => ({ all: new Set(), known: null }));
+    if (!binding.source.type.hasTopicPermissions) return;
+    const own = this.byUser.getOrInsertComputed(binding.definition.user, () => ({ all: new Set(), verdicts: null }));
     own.all.add(binding);
-    own.known?.unchecked.add(binding);
+    own.verdicts?.unchecked.add(binding);
   }
 
   delete(binding: Binding): void {
     const own = this.byUser.get(binding.definition.user);
     own?.all.delete(binding);
-    own?.known?.unchecked.delete(binding);
-    own?.known?.refused.delete(binding);
+    own?.verdicts?.unchecked.delete(binding);
+    own?.verdicts?.refused.delete(binding);
     if (own?.all.size === 0) this.byUser.delete(binding.definition.user);
   }
 
-  /** Returns the bindings of the user that are not allowed. If `isAllowed` throws, the next call continues there. */
-  refused(user: string, readingId: unknown, isAllowed: (binding: Binding) => boolean): ReadonlySet<Binding> {
+  /**
+   * Returns where the bindings lead that the user could not make again, or null if it has none.
+   * @param generation of the topology
+   * @param isAllowed if it throws, the next call continues there
+   */
+  reachOfRefused(
+    user: string,
+    readingId: object,
+    generation: number,
+    isAllowed: (binding: Binding) => boolean,
+  ): Reach | null {
     const own = this.byUser.get(user);
-    if (own === undefined) return new Set();
-    if (own.known === null || own.known.readingId !== readingId) {
-      own.known = { readingId, unchecked: new Set(own.all), refused: new Set() };
+    if (own === undefined) return null;
+    if (own.verdicts?.readingId !== readingId)
+      own.verdicts = { readingId, unchecked: new Set(own.all), refused: new Set(), reach: null };
+    const { verdicts } = own;
+    for (const binding of verdicts.unchecked) {
+      if (!isAllowed(binding)) verdicts.refused.add(binding);
+      verdicts.unchecked.delete(binding);
     }
-    const { unchecked, refused } = own.known;
-    for (const binding of unchecked) {
-      if (!isAllowed(binding)) refused.add(binding);
-      unchecked.delete(binding);
-    }
-    return refused;
+    if (verdicts.refused.size === 0) verdicts.reach = null;
+    else if (verdicts.reach?.generation !== generation)
+      verdicts.reach = { ...reachOf(this.vhost, verdicts.refused), generation };
+    return verdicts.reach;
   }
 }

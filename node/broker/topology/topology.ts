@@ -22,7 +22,7 @@ import { BEHAVIOUR_ROW_KEY } from '../../../cluster/metadata/quorum-behaviour.ts
 import type { MetadataListener, MetadataView } from '../../../cluster/metadata-client.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
 import { hasMovableWork } from '../calls/movable-work.ts';
-import { Binding, type Destination, QueueDestination } from '../exchange/binding.ts';
+import { Binding, QueueDestination } from '../exchange/binding.ts';
 import { DefaultTable } from '../exchange/default-exchange.ts';
 import { type BindingTable, Exchange, type ExchangeType } from '../exchange/exchange.ts';
 import type { ExchangeTypes } from '../exchange/registry.ts';
@@ -125,10 +125,12 @@ export class Topology implements MetadataListener {
   }
 
   /** Gives a queue its current policy. */
-  refreshQueue(destination: QueueDestination): void {
-    const definition = destination.queue.definition;
-    destination.queue.onDefinition(definition, this.parts.policies.ofQueue(definition));
-    if (this.updateJunction(destination)) this.currentGeneration++;
+  refreshQueue({ queue }: QueueDestination): void {
+    const { definition, settings } = queue;
+    queue.onDefinition(definition, this.parts.policies.ofQueue(definition));
+    const { deadLetterExchange, deadLetterRoutingKey } = queue.settings;
+    if (deadLetterExchange !== settings.deadLetterExchange || deadLetterRoutingKey !== settings.deadLetterRoutingKey)
+      this.currentGeneration++;
   }
 
   refreshExchange(exchange: Exchange): void {
@@ -136,13 +138,7 @@ export class Topology implements MetadataListener {
     if (JSON.stringify(policy) === JSON.stringify(exchange.policy)) return;
     exchange.policy = policy;
     exchange.alternateExchange = alternateExchangeOf(exchange.definition, policy);
-    this.updateJunction(exchange);
     this.currentGeneration++;
-  }
-
-  private updateJunction(member: Destination): boolean {
-    const { vhost } = member.kind === 'queue' ? member.queue.definition : member.definition;
-    return this.vhosts.get(vhost)?.junctions.update(member) === true;
   }
 
   private refreshLater(vhostName: string): void {
@@ -205,7 +201,6 @@ export class Topology implements MetadataListener {
     exchange.policy = this.parts.policies.ofExchange(definition);
     exchange.alternateExchange = alternateExchangeOf(definition, exchange.policy);
     vhost.exchanges.set(definition.name, exchange);
-    this.updateJunction(exchange);
     this.bindDangling(vhost);
   }
 
@@ -241,7 +236,6 @@ export class Topology implements MetadataListener {
     if (vhost === undefined || exchange === undefined) return;
     vhost.exchanges.delete(definition.name);
     exchange.onDeleted();
-    this.updateJunction(exchange);
     if (next === null) return;
     this.dropBindings(vhost, exchange.bindingsFrom);
     this.dropBindings(vhost, exchange.bindingsTo);
@@ -260,7 +254,6 @@ export class Topology implements MetadataListener {
     const destination = new QueueDestination(queue);
     vhost.queuesLike(definition).set(definition.name, destination);
     this.queuesById.set(definition.id, destination);
-    this.updateJunction(destination);
     this.starting.push(queue);
     this.bindDangling(vhost);
   }
@@ -272,7 +265,6 @@ export class Topology implements MetadataListener {
       present.queue = successor;
       this.starting.push(successor);
     }
-    this.updateJunction(present);
   }
 
   private removeQueue(definition: QueueDefinition): void {
@@ -292,7 +284,6 @@ export class Topology implements MetadataListener {
 
   private endQueue(destination: QueueDestination): void {
     destination.isGone = true;
-    this.updateJunction(destination);
     this.queuesById.delete(destination.queue.id);
     this.ending.push(destination.queue);
   }
@@ -315,8 +306,7 @@ export class Topology implements MetadataListener {
     destination.bindingsTo.add(binding);
     if (destination.kind === 'queue') destination.countBinding(definition, 1);
     vhost.bindings.set(key, binding);
-    vhost.bindingsLike(binding).add(binding);
-    vhost.junctions.onBindingAdded(binding);
+    vhost.topicBindings.add(binding);
   }
 
   /** Retries the bindings whose exchange or queue was missing. */
@@ -333,8 +323,7 @@ export class Topology implements MetadataListener {
     const binding = vhost?.bindings.get(key);
     if (vhost === undefined || binding === undefined) return;
     vhost.bindings.delete(key);
-    vhost.bindingsLike(binding).delete(binding);
-    vhost.junctions.onBindingRemoved(binding);
+    vhost.topicBindings.delete(binding);
     binding.source.table.remove(binding);
     binding.source.bindingsFrom.delete(binding);
     binding.destination.bindingsTo.delete(binding);

@@ -6,7 +6,6 @@ import type { Binding, QueueDestination } from '../exchange/binding.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import type { Identity } from '../front-end/session.ts';
 import { BindingsByUser } from './bindings-by-user.ts';
-import { Junctions } from './junctions.ts';
 
 export interface TracedMessage {
   readonly type: 'published' | 'received';
@@ -35,10 +34,7 @@ export class Vhost {
   readonly bindings = new Map<string, Binding>();
   /** Bindings whose exchange or queue is missing, by the same key. They occur only in damaged metadata. */
   readonly danglingBindings = new Map<string, BindingDefinition>();
-  readonly junctions = new Junctions();
-  /** The bindings whose source has topic permissions, and the others. */
-  readonly topicBindings = new BindingsByUser();
-  readonly otherBindings = new BindingsByUser();
+  readonly topicBindings: BindingsByUser = new BindingsByUser(this);
   /** Readers of the firehose on this node. Call `Topology.expireRoutes` after a change. */
   taps: readonly FirehoseTap[] = [];
 
@@ -49,10 +45,6 @@ export class Vhost {
   /** True if publishes and deliveries must be reported to the firehose. */
   get isTraced(): boolean {
     return this.definition.isTracing || this.taps.length > 0;
-  }
-
-  bindingsLike({ source }: Binding): BindingsByUser {
-    return source.type.hasTopicPermissions ? this.topicBindings : this.otherBindings;
   }
 
   /** Returns the map in which a queue belongs: `queues` or `internalQueues`. */

@@ -21,7 +21,6 @@ const ALL_RIGHTS: Rights = {
   mayEnterVhost: () => true,
   isAllowed: () => true,
   isTopicAllowed: () => true,
-  readingId: 'all',
   expiresAtMs: Number.POSITIVE_INFINITY,
   renew: async () => null,
 };

@@ -132,7 +132,6 @@ class TokenRights implements Rights {
   /** Repeats a renewal whose key could not be downloaded. The old token is in force meanwhile. */
   private retry: NodeJS.Timeout | undefined;
   private renewalCount = 0;
-  private readingText: string | null = null;
 
   constructor(backend: Oauth2Backend, token: Token) {
     this.backend = backend;
@@ -141,11 +140,6 @@ class TokenRights implements Rights {
 
   get expiresAtMs(): number {
     return this.token.expiresAtMs;
-  }
-
-  get readingId(): string {
-    this.readingText ??= this.token.scopes.readingText();
-    return this.readingText;
   }
 
   private get isValid(): boolean {
@@ -180,7 +174,6 @@ class TokenRights implements Rights {
     const lostTag = scopes.tags.find((tag) => !next.scopes.tags.includes(tag));
     if (lostTag !== undefined) return `the new token lacks the tag '${lostTag}'`;
     this.token = next;
-    this.readingText = null;
     // Report only a change of the scopes, because the report empties the route caches of all publishers. Most renewals
     // change only the expiry.
     if (!isDeepStrictEqual(next.scopes, scopes)) this.backend.context.onRightsChanged(user);

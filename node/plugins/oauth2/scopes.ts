@@ -42,14 +42,6 @@ export class Scopes {
     }
   }
 
-  /** Returns a text with all that determines the permissions to read: their patterns, and the claims that these use. */
-  readingText(): string {
-    const reading = this.permissions.filter(({ kind }) => kind === 'read');
-    const wildcards = reading.flatMap(({ vhost, name, routingKey }) => [vhost, name, routingKey]);
-    const claims = new Map(wildcards.flatMap((wildcard) => [...(wildcard?.used ?? [])]));
-    return JSON.stringify([wildcards.map((wildcard) => wildcard?.pattern), ...claims]);
-  }
-
   hasVhost(vhost: string): boolean {
     return this.permissions.some((permission) => permission.vhost.matches(vhost, vhost));
   }
@@ -81,9 +73,9 @@ export class Wildcard {
   private readonly parts: readonly (string | readonly string[])[];
   /** No shorter text can match. A claim can make the parts very long. */
   private readonly lengthMin: number;
-  readonly pattern: string;
+  private readonly pattern: string;
   /** The claims that the pattern uses, or null if it has no variables. */
-  readonly used: Map<string, string> | null = null;
+  private readonly used: Map<string, string> | null = null;
 
   constructor(pattern: string, claims: Claims) {
     this.pattern = pattern;

@@ -164,7 +164,7 @@ function checkAlternate(
   checkPermission(identity, 'read', 'exchange', name);
   checkPermission(identity, 'write', 'exchange', alternate);
   checkWayInto(identity, vhost.exchanges.get(alternate), null);
-  checkWayOnward(context, identity, { kind: 'exchange', name });
+  checkWayOnward(context, identity, 'exchange', name);
 }
 
 /** Returns the `alternate-exchange` argument, or null. @throws Refusal if it is not a string */

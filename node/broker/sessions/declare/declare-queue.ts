@@ -305,7 +305,7 @@ function checkNew(
     checkPermission(identity, 'write', 'exchange', deadLetterExchange.v);
     const key = findField(request.arguments, 'x-dead-letter-routing-key');
     checkWayInto(identity, vhost.exchanges.get(deadLetterExchange.v), key?.t === 'S' ? key.v : null);
-    checkWayOnward(context, identity, { kind: 'queue', name });
+    checkWayOnward(context, identity, 'queue', name);
   }
   checkQueueArguments(name, vhost.name, type, propertiesOf(request), definition.arguments);
   checkWorkArguments(name, vhost.name, definition.arguments);
