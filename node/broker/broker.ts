@@ -533,6 +533,10 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     return readChecks(this.session, this.unserved.connected(), isDue);
   }
 
+  takeReroutedUsers(): Iterable<string> {
+    return this.topology.takeReroutedUsers();
+  }
+
   /** Creates a publisher for the broker's own messages. Each announcer has its own limits. */
   createAnnouncer(): Announcer {
     return new Announcer(this.session);

@@ -5,6 +5,7 @@ import { after, describe, type TestContext, test } from 'node:test';
 import amqp from 'amqplib';
 import rhea from 'rhea';
 import { UserRights } from '../../node/access/internal-permissions.ts';
+import { WithdrawnRights } from '../../node/access/withdrawn-rights.ts';
 import { startNode } from '../../node/index.ts';
 import { ReasonCode } from '../../proto/mqtt/errors.ts';
 import { Code } from '../../proto/stream/frames.ts';
@@ -144,7 +145,7 @@ describe('a withdrawn right', { concurrency: true }, () => {
         await operator.assertExchange(own('FIRST'), 'direct', { alternateExchange: own('X') });
         await operator.assertQueue(own('IN'), { arguments: origin === 'arguments' ? values : {} });
         await operator.assertQueue(own('OUT'), { deadLetterExchange: '', deadLetterRoutingKey: own('IN') });
-        await operator.bindQueue(own('OUT'), own('X'), 'out');
+        for (const key of ['out', 'secret']) await operator.bindQueue(own('OUT'), own('X'), key);
         await operator.bindQueue(own('OUT'), 'amq.topic', own('news.IN'));
         await operator.bindQueue(own('OUT'), 'amq.topic', own('#.OUT.#'));
         const { channel } = await channelOf(t, user);
@@ -156,12 +157,77 @@ describe('a withdrawn right', { concurrency: true }, () => {
           await api.ok('PUT', `/api/policies/%2F/${user}`, policy);
           await eventually(user, async () => (await api.ok('GET', own('/api/queues/%2F/IN'))).policy);
         }
-        if (isRefused) await assert.rejects(channel.get(own('OUT')), /topic 'secret'.*whose binding leads to queue/);
+        if (isRefused)
+          await assert.rejects(channel.get(own('OUT')), /topic 'secret'.*whose binding to queue '.*IN' leads on/);
         else assert.equal(await channel.get(own('OUT')), false);
         assert.equal(await (await channelOf(t, `${user}-colleague`)).channel.get(own('OUT')), false);
       });
     }
   }
+
+  for (const [index, [type, secret, news, isRefused]] of (
+    [
+      ['topic', 'secret.a', 'news.#', false],
+      ['topic', 'secret.#', 'news.#', false],
+      ['topic', '*.secret.#', '*.news.*', false],
+      ['topic', '#.secret', '#.news', false],
+      ['topic', 'secret.*', '*', false],
+      ['topic', 'secret.#', '#.news', true],
+      ['topic', 'secret.#', 'secret', true],
+      ['topic', 'secret.*', '*.a', true],
+      ['topic', 'secret.a', '#', true],
+      ['direct', 'secret.#', 'news', false],
+      ['direct', 'secret.#', 'secret.a', true],
+      ['', 'secret.#', 'news', false],
+      ['', 'secret.#', 'secret.b', true],
+    ] as const
+  ).entries()) {
+    test(`to '${secret}' ${isRefused ? 'closes' : 'leaves'} the key '${news}' of a '${type}' retry exchange`, async (t) => {
+      const user = `retry${index}`;
+      const [exchange, queue] = type === '' ? ['', news] : [user, `${user}-wait`];
+      await userWith(api, user, '.*');
+      const { connection, channel } = await channelOf(t, user);
+      const open = async () => (await connection.createChannel()).on('error', () => {});
+      await channel.assertQueue(queue);
+      await channel.assertQueue(user, { deadLetterExchange: exchange });
+      await channel.bindQueue(user, 'amq.topic', secret);
+      if (type !== '') {
+        await channel.assertExchange(exchange, type);
+        await channel.bindQueue(queue, exchange, news);
+      }
+      await limitTopics(user, '^news');
+      const steps: (() => Promise<unknown>)[] = [async () => (await open()).get(queue)];
+      if (type !== '') steps.push(async () => (await open()).bindQueue(queue, exchange, news, { again: true }));
+      for (const step of steps) {
+        if (isRefused) await assert.rejects(step(), new RegExp(`whose binding to queue '${user}' leads on`));
+        else await step();
+      }
+    });
+  }
+
+  test('leaves the other queues of a topic exchange to which the retries of a hundred bindings return', async (t) => {
+    await prepare('hundred');
+    const { channel } = await channelOf(t, 'hundred');
+    await channel.assertQueue('hundred-in', { deadLetterExchange: 'amq.topic' });
+    for (let index = 0; index < 100; index++) await channel.bindQueue('hundred-in', 'amq.topic', `secret.${index}`);
+    await channel.bindQueue('hundred', 'amq.topic', 'news.hundred');
+    await limitTopics('hundred', '^news');
+    assert.equal(await channel.get('hundred'), false);
+  });
+
+  test('ends a running consumer to which a later policy leads the topic', async (t) => {
+    await prepare('rerouted');
+    const { channel } = await channelOf(t, 'rerouted');
+    await channel.assertQueue('rerouted-in');
+    await channel.bindQueue('rerouted-in', 'amq.topic', 'secret');
+    await limitTopics('rerouted', '^news');
+    await channel.consume('rerouted', () => {});
+    const checks = t.mock.method(WithdrawnRights.prototype, 'tick');
+    await waitFor(() => checks.mock.callCount() > 3);
+    const ended = once(channel, 'error');
+    await api.ok('PUT', '/api/policies/%2F/rerouted', { pattern: '^rerouted-in$', definition: keyed('', 'rerouted') });
+    assert.match(String(await ended), /topic 'secret'/);
+  });
 
   test('follows the bindings that come and go at a shared dead-letter exchange', async (t) => {
     await userWith(api, 'sharer', '.*');
@@ -196,7 +262,7 @@ describe('a withdrawn right', { concurrency: true }, () => {
       await channel.bindQueue(`${user}-in`, 'amq.topic', 'secret');
       await limitTopics(user, '^news');
       await channel.bindQueue(user, 'amq.topic', 'news');
-      await assert.rejects(extend(channel), /topic 'secret'.*whose binding leads to /);
+      await assert.rejects(extend(channel), /topic 'secret'.*whose binding to queue .* leads on to /);
     });
   }
 

@@ -24,6 +24,7 @@ import type { Binding, Destination } from '../exchange/binding.ts';
 import type { Identity, ReadTopic } from '../front-end/session.ts';
 import { explained, permissionRefusal, topicRefusal } from '../publishing/permissions.ts';
 import type { Queue } from '../queue/queue.ts';
+import { mayTake } from '../topology/reach.ts';
 import type { SessionContext } from './session-context.ts';
 
 export type RightsContext = Pick<SessionContext, 'topology' | 'metadata' | 'sessionExchange'>;
@@ -98,21 +99,30 @@ export function checkWayOnward(...question: Parameters<typeof reachedRefusal>): 
   if (refusal !== null) throw refusal;
 }
 
-/** Returns the refusal of a topic binding that the user could not make again, if its messages can get there. */
+/**
+ * Returns the refusal of a topic binding that the user could not make again, if its messages can get there.
+ * @param bindingKey only the messages count that a binding of the exchange with this key could take
+ */
 function reachedRefusal(
   context: RightsContext,
   identity: Identity,
   kind: Destination['kind'],
   name: string,
+  bindingKey?: string,
 ): Refusal | null {
   const { readingId } = identity.rights;
   if (readingId === undefined || identity.clientId !== undefined) return null;
   const { vhosts, generation } = context.topology;
   const isAllowed = (binding: Binding): boolean => subscriptionRefusal(context, identity, binding) === null;
-  const bindings = vhosts.get(identity.vhost)?.topicBindings;
-  const origin = bindings?.reachOfRefused(identity.user, readingId, generation, isAllowed)?.[kind].get(name);
-  if (origin === undefined) return null;
-  return explained(subscriptionRefusal(context, identity, origin), `, whose binding leads to ${kind} '${name}'`);
+  const vhost = vhosts.get(identity.vhost);
+  const reach = vhost?.topicBindings.reachOfRefused(identity.user, readingId, generation, isAllowed);
+  for (const [key, origin] of reach?.[kind].get(name) ?? []) {
+    if (bindingKey !== undefined && !mayTake(vhost!.exchanges.get(name)!, bindingKey, key)) continue;
+    const { destinationKind, destination } = origin.definition;
+    const way = `, whose binding to ${destinationKind} '${destination}' leads on to ${kind} '${name}'`;
+    return explained(subscriptionRefusal(context, identity, origin), way);
+  }
+  return null;
 }
 
 /** Judges the subscription of an MQTT session as MQTT does, with its client id and its filter. */

@@ -37,6 +37,10 @@ export class BindingsByUser {
     if (own?.all.size === 0) this.byUser.delete(binding.definition.user);
   }
 
+  *refusedUsers(): Generator<string> {
+    for (const [user, { verdicts }] of this.byUser) if (verdicts !== null && verdicts.refused.size > 0) yield user;
+  }
+
   /**
    * Returns where the bindings lead that the user could not make again, or null if it has none.
    * @param generation of the topology

@@ -54,6 +54,7 @@ export class Topology implements MetadataListener {
   private readonly view: MetadataView;
   private readonly parts: TopologyParts;
   private currentGeneration = 1;
+  private reroutedGeneration = 1;
   private createdTables = 0;
   private readonly starting: LiveQueue[] = [];
   private readonly ending: LiveQueue[] = [];
@@ -125,6 +126,13 @@ export class Topology implements MetadataListener {
   }
 
   /** Gives a queue its current policy. */
+  /** Returns the users with a topic binding that they could not make again, if its way may have changed since the last call. */
+  takeReroutedUsers(): Iterable<string> {
+    if (this.reroutedGeneration === this.currentGeneration) return [];
+    this.reroutedGeneration = this.currentGeneration;
+    return this.vhosts.values().flatMap(({ topicBindings }) => topicBindings.refusedUsers());
+  }
+
   refreshQueue({ queue }: QueueDestination): void {
     const { definition, settings } = queue;
     queue.onDefinition(definition, this.parts.policies.ofQueue(definition));

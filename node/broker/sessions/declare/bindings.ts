@@ -26,7 +26,7 @@ export async function bind(context: SessionContext, identity: Identity, request:
   checkExclusive(vhost, identity, binding);
   if (vhost.bindings.has(bindingKey(binding))) return;
   if (queue === null) checkWayInto(identity, vhost.exchanges.get(binding.destination), null);
-  checkWayOnward(context, identity, 'exchange', binding.source);
+  checkWayOnward(context, identity, 'exchange', binding.source, binding.routingKey);
   const reply = await propose(context, { type: 'declare-binding', binding });
   if (reply.type === 'refused') throw preconditionFailed(reply.reason);
   // The source or destination was deleted meanwhile. The bind fails even if it has been declared again since.
