@@ -212,7 +212,7 @@ describe('a withdrawn right', { concurrency: true }, () => {
     for (let index = 0; index < 100; index++) await channel.bindQueue('hundred-in', 'amq.topic', `secret.${index}`);
     await channel.bindQueue('hundred', 'amq.topic', 'news.hundred');
     await limitTopics('hundred', '^news');
-    assert.equal(await channel.get('hundred'), false);
+    assert.equal(String(((await channel.get('hundred')) || assert.fail()).content), 'held');
   });
 
   test('ends a running consumer to which a later policy leads the topic', async (t) => {
