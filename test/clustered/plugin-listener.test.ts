@@ -1,6 +1,7 @@
 /** The protocol of a third party on a node that does not lead the queue. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
+import { stripTypeScriptTypes } from 'node:module';
 import { test } from 'node:test';
 import { LineClient } from '../plugin-host/line-client.ts';
 import { writeFiles } from '../plugin-host/support.ts';
@@ -20,7 +21,7 @@ const QUORUM = { arguments: { 'x-queue-type': 'quorum', 'x-queue-leader-locator'
 
 function lineFlags(): readonly string[] {
   const directory = writeFiles({
-    'line.js': readFileSync(new URL('../plugin-host/line-plugin.ts', import.meta.url), 'utf8'),
+    'line.js': stripTypeScriptTypes(readFileSync(new URL('../plugin-host/line-plugin.ts', import.meta.url), 'utf8')),
   });
   return [`--set=warren.plugins_dir=${directory}`, '--set=plugins.line.listeners.tcp.default=127.0.0.1:0'];
 }

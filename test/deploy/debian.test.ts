@@ -42,7 +42,7 @@ test('the package contains its description, dependencies, programs, unit, config
   skip,
 }, () => {
   assert.equal(dpkgDeb('--field', file, 'Package', 'Version'), `Package: warren\nVersion: ${warrenVersion}\n`);
-  assert.match(dpkgDeb('--field', file, 'Depends'), /\bnodejs \(>= 26\.1\)/);
+  assert.match(dpkgDeb('--field', file, 'Depends'), /\bnodejs \(>= 26\.14\)/);
   const rows = dpkgDeb('--contents', file).trim().split('\n');
   assert.deepEqual(
     rows.filter((row) => !row.includes(' root/root ')),
