@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
-import { connect } from 'node:http2';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { TLSSocket } from 'node:tls';
+import { connect } from 'node:tls';
+import { PeerServer } from '../../../cluster/transport/peer/peer-server.ts';
 import { type PeerTls, type PeerTlsFiles, readPeerTls } from '../../../cluster/transport/peer/tls.ts';
 import { Warnings } from '../../../node/alarms/warnings.ts';
 import { GrpcLink } from '../../../node/cli/grpc-link.ts';
@@ -161,11 +161,11 @@ async function startWith(context: TestContext, { caFile, certFile, keyFile }: Pe
 
 /** Returns the common name in the certificate that the port presents. */
 async function nameAt(port: number, client: PeerTls): Promise<unknown> {
-  const session = connect(`https://127.0.0.1:${port}`, client);
-  await once(session, 'remoteSettings');
-  assert.ok(session.socket instanceof TLSSocket);
-  const name = session.socket.getPeerCertificate().subject.CN;
-  await new Promise<void>((resolve) => session.close(resolve));
+  const socket = connect({ host: '127.0.0.1', port, ALPNProtocols: ['h2'], ...client });
+  await once(socket, 'secureConnect');
+  const name = socket.getPeerCertificate().subject.CN;
+  socket.on('error', () => {}).end(); // expected: the node may reset a connection that says nothing
+  socket.resume();
   return name;
 }
 
@@ -192,7 +192,9 @@ test(
 
 test('a node starts if a damaged certificate follows the valid one in its CA file', withinMs, async (context) => {
   const { tlsPorts } = await startWith(context, filesWith({ ...first, ca: Buffer.concat([first.ca, damaged]) }));
+  const accepted = context.mock.method(PeerServer.prototype as unknown as { begin(): void }, 'begin');
   assert.equal(await nameAt(tlsPorts[0]!, first), 'first');
+  await waitFor(() => accepted.mock.callCount() === 1);
 });
 
 test(
