@@ -26,11 +26,15 @@ async function isThere(channel: RawChannel, queue: string): Promise<boolean> {
 /** Reads and checks all messages of a queue, then either acks or requeues them. */
 export async function checkMessages(channel: RawChannel, book: PlugBook): Promise<void> {
   const { messages } = await channel.inspect(book.name);
+  // Without a prefetch, a quorum queue stops at 2,000 unacknowledged messages.
+  await channel.qos(book.queueArguments['x-queue-type'] === 'quorum' ? 0xffff : 0);
   const consumerTag = await channel.consume(book.name);
   const found: number[] = [];
   let lastTag = 0;
   while (found.length < messages) {
-    const delivery = await channel.nextDelivery();
+    const delivery = await channel.nextDelivery().catch((cause: unknown) => {
+      throw new Error(`queue '${book.name}' has delivered ${found.length} of its ${messages} messages`, { cause });
+    });
     lastTag = delivery.deliveryTag;
     found.push(numberOf(delivery));
   }
