@@ -25,7 +25,7 @@ export interface DiskReading {
   readonly waitingMs: number;
   /** Whether a commit is running, and none has ended since the previous `look`. */
   readonly isWaiting: boolean;
-  /** The time that the last two syncs took: the shorter one. Null before the first sync. */
+  /** The time that the last two syncs took: the shorter one. Null before the first sync, and after it if it was slow. */
   readonly syncMs: number | null;
   /**
    * The time from the start of the first of these syncs to the end of the second, if that has just ended. Otherwise 0:
@@ -86,7 +86,8 @@ export class StallWatch implements DiskReading {
 
   private onSynced(tookMs: number, nowMs: number): void {
     const distanceMs = nowMs - this.syncedAtMs;
-    this.syncMs = Math.min(this.lastSyncMs, tookMs);
+    // A starting node is busy, and notices the end of its first sync late. If it stays idle, no second one corrects that.
+    if (tookMs <= STEP_MS_MAX || Number.isFinite(this.lastSyncMs)) this.syncMs = Math.min(this.lastSyncMs, tookMs);
     this.syncsLastedMs = distanceMs - tookMs > SYNC_DISTANCE_MS_MAX ? 0 : this.lastSyncMs + distanceMs;
     this.lastSyncMs = tookMs;
     this.syncedAtMs = nowMs;

@@ -48,3 +48,13 @@ test('two slow syncs in a row count from the start of the first to the end of th
     assert.deepEqual([watch.syncMs, watch.syncsLastedMs], expected, `step ${index}`);
   }
 });
+
+test('one slow sync at the start says nothing about the disk', () => {
+  const database = { commits: 1, isWriting: false, syncedCommits: 1, syncMs: 450 };
+  const watch = new StallWatch([database]);
+  watch.look(0);
+  assert.equal(watch.syncMs, null);
+  database.syncedCommits++;
+  watch.look(500);
+  assert.equal(watch.syncMs, 450);
+});
