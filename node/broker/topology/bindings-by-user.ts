@@ -3,8 +3,7 @@
  * binding is checked once, until these rights change.
  */
 import type { Binding } from '../exchange/binding.ts';
-import { type Reach, reachOf } from './reach.ts';
-import type { Vhost } from './vhost.ts';
+import { type Places, type Reach, reachOf } from './reach.ts';
 
 /** What is known for the rights with one `Rights.readingId`. The remaining bindings are allowed. */
 interface Verdicts {
@@ -15,10 +14,10 @@ interface Verdicts {
 }
 
 export class BindingsByUser {
-  private readonly vhost: Vhost;
+  private readonly vhost: Places;
   private readonly byUser = new Map<string, { readonly all: Set<Binding>; verdicts: Verdicts | null }>();
 
-  constructor(vhost: Vhost) {
+  constructor(vhost: Places) {
     this.vhost = vhost;
   }
 

@@ -2,10 +2,9 @@
  * Finds the queues and exchanges that the messages of some topic bindings can reach: through further bindings, as dead
  * letters, and through alternate exchanges. In doubt, a way counts. Keys in CC do not, because they are the publisher's choice.
  */
-import { Binding, type Destination } from '../exchange/binding.ts';
+import { Binding, type Destination, type QueueDestination } from '../exchange/binding.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { Matches } from '../exchange/matches.ts';
-import type { Vhost } from './vhost.ts';
 
 /** Further keys at one place count as unknown, so that the cost is linear in the size of the vhost. */
 const KEYS_MAX = 32;
@@ -16,7 +15,12 @@ type Key = string | Binding | Exchange | null;
 /** For each name, the keys that arrive there, each with a binding from which it comes. The queue or exchange need not exist. */
 export type Reach = Readonly<Record<Destination['kind'], Map<string, Map<Key, Binding>>>>;
 
-export function reachOf(vhost: Vhost, origins: Iterable<Binding>): Reach {
+export interface Places {
+  readonly queues: ReadonlyMap<string, QueueDestination>;
+  readonly exchanges: ReadonlyMap<string, Exchange>;
+}
+
+export function reachOf(vhost: Places, origins: Iterable<Binding>): Reach {
   const reach: Reach = { queue: new Map(), exchange: new Map() };
   const pending: (readonly [Destination, Key, Binding])[] = [];
   const enter = (kind: Destination['kind'], name: string, key: Key, origin: Binding): void => {
