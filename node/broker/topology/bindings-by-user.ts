@@ -5,7 +5,7 @@
 import type { Binding } from '../exchange/binding.ts';
 import { type Places, type Reach, reachOf } from './reach.ts';
 
-/** What is known for the rights with one `Rights.readingId`. The remaining bindings are allowed. */
+/** The results of checking a user's bindings, valid while its `readingId` stays the same. A binding in neither set is allowed. */
 interface Verdicts {
   readonly readingId: object;
   readonly unchecked: Set<Binding>;

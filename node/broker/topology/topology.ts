@@ -125,7 +125,6 @@ export class Topology implements MetadataListener {
     if (policyVhosts !== null) for (const name of policyVhosts) this.refreshLater(name);
   }
 
-  /** Gives a queue its current policy. */
   /** Returns the users with a topic binding that they could not make again, if its way may have changed since the last call. */
   takeReroutedUsers(): Iterable<string> {
     if (this.reroutedGeneration === this.currentGeneration) return [];
@@ -133,6 +132,7 @@ export class Topology implements MetadataListener {
     return this.vhosts.values().flatMap(({ topicBindings }) => topicBindings.refusedUsers());
   }
 
+  /** Gives a queue its current policy. */
   refreshQueue({ queue }: QueueDestination): void {
     const { definition, settings } = queue;
     queue.onDefinition(definition, this.parts.policies.ofQueue(definition));
