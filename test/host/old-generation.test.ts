@@ -15,16 +15,18 @@ test('a small heap may grow by 24 MiB, a medium one may double, and a large one 
   assert.deepEqual(percentages, [600, 600, 150, 100, 50, 100, 100, 0]);
 });
 
-for (const [what, before, sinceLastMs, room, after] of [
-  ['doubles while collections are frequent', 24, 100, 1000, 48],
-  ['has an upper bound', 192, 100, 10_000, 192],
-  ['takes at most a third of the room below the watermark', 96, 100, 120, 40],
-  ['keeps its minimum without room', 96, 100, -50, 24],
-  ['stays at a collection every five seconds', 96, 5000, 1000, 96],
-  ['falls when collections are rare', 96, 10_000, 1000, 48],
+for (const [what, before, sinceLastMs, room, buffers, after] of [
+  ['doubles while collections are frequent', 24, 100, 1000, 70, 48],
+  ['does not rise for small messages, which have few buffers', 24, 100, 1000, 12, 24],
+  ['falls when the large messages have gone', 96, 100, 1000, 12, 48],
+  ['has an upper bound', 192, 100, 10_000, 70, 192],
+  ['takes at most a third of the room below the watermark', 96, 100, 120, 70, 40],
+  ['keeps its minimum without room', 96, 100, -50, 70, 24],
+  ['stays at a collection every five seconds', 96, 5000, 1000, 70, 96],
+  ['falls when collections are rare', 96, 10_000, 1000, 70, 48],
 ] as const) {
   test(`the allowance ${what}`, () => {
-    assert.equal(nextAllowance(before * MEBIBYTE, sinceLastMs, room * MEBIBYTE), after * MEBIBYTE);
+    assert.equal(nextAllowance(before * MEBIBYTE, sinceLastMs, room * MEBIBYTE, buffers * MEBIBYTE), after * MEBIBYTE);
   });
 }
 
