@@ -47,6 +47,11 @@ async function prepare(name: string): Promise<void> {
 const clear = (user: string) => api.ok('DELETE', `/api/permissions/%2F/${user}`);
 const limitTopics = (user: string, read: string) =>
   api.ok('PUT', `/api/topic-permissions/%2F/${user}`, { exchange: 'amq.topic', write: '', read });
+const previewTopics = (user: string, read: string) =>
+  api.ok(
+    'GET',
+    `/api/preview/topic-permissions/%2F/${user}?${new URLSearchParams({ exchange: 'amq.topic', write: '', read })}`,
+  );
 
 async function isReturned(queue: string): Promise<void> {
   const get = { count: 1, ackmode: 'ack_requeue_false', encoding: 'auto' };
@@ -224,6 +229,8 @@ describe('a withdrawn right', { concurrency: true }, () => {
     await channel.consume('rerouted', () => {});
     const checks = t.mock.method(WithdrawnRights.prototype, 'tick');
     await waitFor(() => checks.mock.callCount() > 3);
+    // A preview of wider rights does not count as their return.
+    await previewTopics('rerouted', '.*');
     const ended = once(channel, 'error');
     await api.ok('PUT', '/api/policies/%2F/rerouted', { pattern: '^rerouted-in$', definition: keyed('', 'rerouted') });
     assert.match(String(await ended), /topic 'secret'/);
@@ -253,6 +260,7 @@ describe('a withdrawn right', { concurrency: true }, () => {
     ['binding', ['amq.match', 'k'], (channel) => channel.bindQueue('binding', 'amq.match', '')],
     ['alternate', ['later', 'k'], (channel) => channel.assertExchange('later', 'direct', { alternateExchange: 'x' })],
     ['letters', ['', 'later'], (channel) => channel.assertQueue('later', { deadLetterExchange: 'x' })],
+    ['namesake', [''], (channel) => channel.assertQueue('secret', { deadLetterExchange: 'x' })],
   ] as [string, string[], (channel: amqp.Channel) => Promise<unknown>][]) {
     test(`keeps a user from leading its topic on to a running consumer (${user})`, async (t) => {
       await prepare(user);
@@ -277,6 +285,19 @@ describe('a withdrawn right', { concurrency: true }, () => {
     assert.equal(await get(), false);
     await limitTopics('fleet', '^news');
     await assert.rejects(get(), /topic 'fleet.truck.x'/);
+  });
+
+  test('follows the dead letters of an MQTT level that has dots', async (t) => {
+    const fields = { ...(await userWith(api, 'levels', '.*')), ...persistent('levels') };
+    const { channel } = await channelOf(t, 'levels');
+    await channel.on('error', () => {}).assertExchange('levels', 'topic');
+    await channel.assertQueue('levels');
+    await channel.bindQueue('levels', 'levels', 'secret.*.*');
+    const policy = { pattern: '^mqtt-subscription-levels', definition: { 'dead-letter-exchange': 'levels' } };
+    await api.ok('PUT', '/api/policies/%2F/levels', policy);
+    await subscriberOf(ports.mqtt!, 'secret/+', fields);
+    await limitTopics('levels', '^news');
+    await assert.rejects(channel.get('levels'), /leads on to queue 'levels'/);
   });
 
   test('is not assumed if another token of the user has bound a queue with the same dead-letter queue', async (t) => {
@@ -432,3 +453,13 @@ for (const [user, read, topics] of [
     assert.ok(mock.callCount() <= 5 * count, `${mock.callCount()} questions`);
   });
 }
+
+test('a preview judges a user whose bindings take more than one turn to check', async (t) => {
+  await prepare('many');
+  const { channel } = await channelOf(t, 'many');
+  await channel.assertQueue('many-in');
+  await channel.consume('many', () => {});
+  for (let index = 0; index < 300; index++) await channel.bindQueue('many-in', 'amq.topic', 'k'.repeat(240) + index);
+  const read = Array.from({ length: 40 }, (_, index) => `k+x${index}`).join('|');
+  assert.doesNotMatch(JSON.stringify(await previewTopics('many', read)), /consumers-end|cannot be checked/);
+});

@@ -2,6 +2,7 @@
 
 import type { PermissionDefinition, TopicPermissionDefinition } from '../../../cluster/metadata/definitions.ts';
 import { MetadataState } from '../../../cluster/metadata/state.ts';
+import { whenDecided } from '../../access/access.ts';
 import { InternalPermissions } from '../../access/internal-permissions.ts';
 import { Slices } from '../../base/slices.ts';
 import { count } from '../../base/words.ts';
@@ -33,7 +34,7 @@ export async function ownWithdrawals(broker: ObjectParts['broker'], { user, vhos
   const found: Withdrawal[] = [];
   for (const { identity, reader, isRefused } of broker.judgeReaders({ user, vhost, rights })) {
     const { connectionName: connection, connectionId, protocol = 'amqp091' } = identity;
-    for (const read of isRefused ? reader.reads() : []) {
+    for (const read of (await whenDecided(isRefused)) ? reader.reads() : []) {
       if ('name' in read) found.push({ connection, pid: `<${connectionId}>`, protocol, queue: read.name });
     }
     if (found.length > READERS_MAX) return null;

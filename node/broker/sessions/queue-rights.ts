@@ -24,10 +24,14 @@ import type { Binding, Destination } from '../exchange/binding.ts';
 import type { Identity, ReadTopic } from '../front-end/session.ts';
 import { explained, permissionRefusal, topicRefusal } from '../publishing/permissions.ts';
 import type { Queue } from '../queue/queue.ts';
-import { mayTake } from '../topology/reach.ts';
+import type { BindingsByUser } from '../topology/bindings-by-user.ts';
+import { originAt } from '../topology/reach.ts';
 import type { SessionContext } from './session-context.ts';
 
-export type RightsContext = Pick<SessionContext, 'topology' | 'metadata' | 'sessionExchange'>;
+export interface RightsContext extends Pick<SessionContext, 'topology' | 'metadata' | 'sessionExchange'> {
+  /** A preview keeps the verdicts on its rights here, so that they do not replace the real ones. */
+  readonly previewed?: BindingsByUser | undefined;
+}
 
 /** Checks one permission, which may have to wait for a server. @throws Undecided */
 export type Question = () => Refusal | null;
@@ -99,10 +103,7 @@ export function checkWayOnward(...question: Parameters<typeof reachedRefusal>): 
   if (refusal !== null) throw refusal;
 }
 
-/**
- * Returns the refusal of a topic binding that the user could not make again, if its messages can get there.
- * @param bindingKey only the messages count that a binding of the exchange with this key could take
- */
+/** Returns the refusal of a topic binding that the user could not make again, if its messages can get there. See `originAt`. */
 function reachedRefusal(
   context: RightsContext,
   identity: Identity,
@@ -115,14 +116,14 @@ function reachedRefusal(
   const { vhosts, generation } = context.topology;
   const isAllowed = (binding: Binding): boolean => subscriptionRefusal(context, identity, binding) === null;
   const vhost = vhosts.get(identity.vhost);
-  const reach = vhost?.topicBindings.reachOfRefused(identity.user, readingId, generation, isAllowed);
-  for (const [key, origin] of reach?.[kind].get(name) ?? []) {
-    if (bindingKey !== undefined && !mayTake(vhost!.exchanges.get(name)!, bindingKey, key)) continue;
-    const { destinationKind, destination } = origin.definition;
-    const way = `, whose binding to ${destinationKind} '${destination}' leads on to ${kind} '${name}'`;
-    return explained(subscriptionRefusal(context, identity, origin), way);
-  }
-  return null;
+  if (vhost === undefined) return null;
+  const bindings = context.previewed ?? vhost.topicBindings;
+  const reach = bindings.reachOfRefused(identity.user, readingId, generation, isAllowed);
+  const origin = reach && originAt(vhost, reach, kind, name, bindingKey);
+  if (origin === null) return null;
+  const { destinationKind, destination } = origin.definition;
+  const way = `, whose binding to ${destinationKind} '${destination}' leads on to ${kind} '${name}'`;
+  return explained(subscriptionRefusal(context, identity, origin), way);
 }
 
 /** Judges the subscription of an MQTT session as MQTT does, with its client id and its filter. */

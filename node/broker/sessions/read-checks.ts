@@ -45,20 +45,23 @@ export function* checksOf(context: Context, client: WatchedClient, reader: Reade
   }
 }
 
-/** Yields for each reader of an internal user whether `readChecks` would end it under these rights. It ends none. */
+/**
+ * Yields for each reader of an internal user whether `readChecks` would end it under these rights. It ends none.
+ * `isRefused` can throw Undecided.
+ */
 export function* judgeReaders(
   context: RightsContext,
   clients: Iterable<WatchedClient>,
   login: Pick<Identity, 'user' | 'vhost' | 'rights'>,
-): Generator<{ readonly identity: Identity; readonly reader: Reader; readonly isRefused: boolean }> {
+): Generator<{ readonly identity: Identity; readonly reader: Reader; isRefused(): boolean }> {
+  const previewed = context.topology.vhosts.get(login.vhost)?.topicBindings.copyOf(login.user);
   for (const { connection, readers } of [...clients]) {
     const identity = connection?.identity;
     if (identity?.user !== login.user || identity.vhost !== login.vhost || identity.rights.guards !== undefined)
       continue;
     for (const reader of [...readers.values()]) {
-      const isRefused = questionsOf(context, { ...identity, ...login }, reader).some(
-        (refusalOf) => refusalOf() !== null,
-      );
+      const isRefused = (): boolean =>
+        questionsOf({ ...context, previewed }, { ...identity, ...login }, reader).some((ask) => ask() !== null);
       yield { identity, reader, isRefused };
     }
   }

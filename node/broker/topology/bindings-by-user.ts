@@ -36,6 +36,13 @@ export class BindingsByUser {
     if (own?.all.size === 0) this.byUser.delete(binding.definition.user);
   }
 
+  /** Returns the bindings of one user, without their verdicts. */
+  copyOf(user: string): BindingsByUser {
+    const copy = new BindingsByUser(this.vhost);
+    for (const binding of this.byUser.get(user)?.all ?? []) copy.add(binding);
+    return copy;
+  }
+
   *refusedUsers(): Generator<string> {
     for (const [user, { verdicts }] of this.byUser) if (verdicts !== null && verdicts.refused.size > 0) yield user;
   }

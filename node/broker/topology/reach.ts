@@ -2,11 +2,16 @@
  * Finds the queues and exchanges that the messages of some topic bindings can reach: through further bindings, as dead
  * letters, and through alternate exchanges. In doubt, a way counts. Keys in CC do not, because they are the publisher's choice.
  */
+import { FILTER_ARGUMENT } from '../../../cluster/metadata/subscription-queue.ts';
+import { findField } from '../../../proto/amqp091/field-table.ts';
 import { Binding, type Destination, type QueueDestination } from '../exchange/binding.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { Matches } from '../exchange/matches.ts';
 
-/** Further keys at one place count as unknown, so that the cost is linear in the size of the vhost. */
+/**
+ * Further keys at one place count as unknown: first those from one exchange, and then all. So the cost is linear in the size
+ * of the vhost.
+ */
 const KEYS_MAX = 32;
 
 /** The fixed key of a dead letter, or the binding that the key has matched. If it is unknown, the exchange that it has passed, or null. */
@@ -28,8 +33,8 @@ export function reachOf(vhost: Places, origins: Iterable<Binding>): Reach {
     const passed = key instanceof Binding ? key.source : typeof key === 'string' ? null : key;
     if (place === passed) return; // its other bindings have had these messages already
     const keys = reach[kind].getOrInsertComputed(name, () => new Map());
-    const known = keys.size < KEYS_MAX ? key : passed;
-    if (keys.has(key) || keys.has(known)) return;
+    if (keys.has(key) || keys.has(passed) || keys.has(null)) return;
+    const known = keys.size < KEYS_MAX ? key : keys.size === KEYS_MAX ? passed : null;
     keys.set(known, origin);
     if (place !== undefined) pending.push([place, known, origin]);
   };
@@ -42,7 +47,8 @@ export function reachOf(vhost: Places, origins: Iterable<Binding>): Reach {
       const { deadLetterExchange, deadLetterRoutingKey } = place.queue.settings;
       if (deadLetterExchange !== null) enter('exchange', deadLetterExchange, deadLetterRoutingKey ?? key, origin);
     } else if (place.definition.name === '') {
-      const names = typeof key === 'string' ? [key] : vhost.queues.keys().filter((name) => mayTake(place, name, key));
+      const fixed = fixedKeyOf(key);
+      const names = fixed === null ? vhost.queues.keys().filter(takersOf(place, key)) : [fixed];
       for (const name of names) enter('queue', name, key, origin);
     } else {
       for (const binding of bindingsFor(place, key)) follow(binding, key, origin);
@@ -52,12 +58,45 @@ export function reachOf(vhost: Places, origins: Iterable<Binding>): Reach {
   return reach;
 }
 
-/** Returns false if a binding certainly takes no message with this key. The words between two `#` are not compared. */
-export function mayTake(exchange: Exchange, bindingKey: string, key: Key): boolean {
-  const pattern = key instanceof Binding ? key.definition.routingKey : key;
-  if (typeof pattern !== 'string' || !routesByKey(exchange)) return true;
-  const [a, b] = [bindingKey.split('.'), pattern.split('.')];
-  return beginAlike(a, b) && beginAlike(a.reverse(), b.reverse());
+/**
+ * Returns a binding whose messages can get to a place, which need not exist yet.
+ * @param bindingKey only the messages count that a binding of the exchange with this key could take
+ */
+export function originAt(
+  vhost: Places,
+  reach: Reach,
+  kind: Destination['kind'],
+  name: string,
+  bindingKey?: string,
+): Binding | null {
+  for (const [key, origin] of reach[kind].get(name) ?? []) {
+    if (bindingKey === undefined || takersOf(vhost.exchanges.get(name)!, key)(bindingKey)) return origin;
+  }
+  // The default exchange binds each new queue with its name.
+  return kind === 'queue' ? originAt(vhost, reach, 'exchange', '', name) : null;
+}
+
+/** A level of an MQTT topic can contain dots, so `+` can stand for several words. */
+function patternOf({ definition }: Binding): string {
+  const isFilter = findField(definition.arguments, FILTER_ARGUMENT) !== null;
+  return isFilter ? definition.routingKey.replaceAll('*', '#') : definition.routingKey;
+}
+
+function fixedKeyOf(key: Key): string | null {
+  if (key instanceof Binding) return /[*#]/.test(key.definition.routingKey) ? null : key.definition.routingKey;
+  return typeof key === 'string' ? key : null;
+}
+
+/** Returns a test that is false for a binding key that certainly takes no such message. Words between two `#` are not compared. */
+function takersOf(exchange: Exchange, key: Key): (bindingKey: string) => boolean {
+  const pattern = key instanceof Binding ? patternOf(key) : key;
+  if (typeof pattern !== 'string' || !routesByKey(exchange)) return () => true;
+  const words = pattern.split('.');
+  const backwards = words.toReversed();
+  return (bindingKey) => {
+    const others = bindingKey.split('.');
+    return beginAlike(words, others) && beginAlike(backwards, others.reverse());
+  };
 }
 
 function beginAlike(a: readonly string[], b: readonly string[]): boolean {
@@ -80,10 +119,12 @@ class Finder extends Matches {
 }
 
 function bindingsFor(exchange: Exchange, key: Key): Iterable<Binding> {
-  if (typeof key === 'string' && routesByKey(exchange)) {
+  const fixed = fixedKeyOf(key);
+  if (fixed !== null && routesByKey(exchange)) {
     const finder = new Finder();
-    exchange.table.match(key, finder);
+    exchange.table.match(fixed, finder);
     if (finder.topicStepsLeft > 0) return finder.bindings;
   }
-  return exchange.bindingsFrom.values().filter(({ definition }) => mayTake(exchange, definition.routingKey, key));
+  const mayTake = takersOf(exchange, key);
+  return exchange.bindingsFrom.values().filter((binding) => mayTake(patternOf(binding)));
 }
