@@ -84,7 +84,7 @@ export class Loans<Piece = never> implements DeadlineItem {
   private readonly tenants = new WeakMap<Share, Tenant<Piece>>();
   private readonly loans = new Map<unknown, Loan<Piece>>();
   private readonly loanOf = new Map<Borrower<Piece>, Loan<Piece>>();
-  private readonly slow = new Map<Tenant<Piece>, Set<string>>();
+  private readonly slow = new Map<Tenant<Piece>, Map<Borrower<Piece>, string>>();
 
   constructor(host: LoansHost) {
     this.host = host;
@@ -113,7 +113,7 @@ export class Loans<Piece = never> implements DeadlineItem {
 
   /** Returns the connections of a vhost that have not read a message for a while. */
   slowReaders(vhost: string): string[] {
-    return [...(this.slow.get(this.tenantOf(vhost)) ?? [])];
+    return [...new Set(this.slow.get(this.tenantOf(vhost))?.values())];
   }
 
   isLent(message: Message): boolean {
@@ -135,6 +135,7 @@ export class Loans<Piece = never> implements DeadlineItem {
     if (loan === undefined) return;
     this.loanOf.delete(borrower);
     loan.borrowers.delete(borrower);
+    this.slow.get(loan.tenant)?.delete(borrower);
     this.endIfUnused(loan);
   }
 
@@ -198,8 +199,10 @@ export class Loans<Piece = never> implements DeadlineItem {
     this.slow.clear();
     for (const { tenant, borrowers, bytes, state } of [...this.loans.values()]) {
       this.admit(tenant);
-      for (const [{ connectionName: name }, lentAtMs] of borrowers)
-        if (name && nowMs - lentAtMs > SLOW_MS) this.slow.getOrInsertComputed(tenant, () => new Set()).add(name);
+      for (const [borrower, lentAtMs] of borrowers) {
+        if (!borrower.connectionName || nowMs - lentAtMs <= SLOW_MS) continue;
+        this.slow.getOrInsertComputed(tenant, () => new Map()).set(borrower, borrower.connectionName);
+      }
       const isShort = state === 'foreign' && 8 * tenant.claim.bytes >= tenant.share.roomBytes;
       if (tenant.waiting.size === 0 && !isShort) continue;
       for (const borrower of [...borrowers.keys()]) {

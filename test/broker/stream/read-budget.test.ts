@@ -187,6 +187,20 @@ test('readers that have taken all room hold up no other vhost', () => {
   assert.deepEqual(loaded, ['a1', 'a2', 'a3', 'b1', 'b2']);
 });
 
+test('a connection is no longer named as slow as soon as it has given back all its loans', () => {
+  const { broker } = sceneForFour().two.a;
+  const { clock, connections, shares } = broker;
+  const loans = new Loans<null>({ clock, deadlines: { set() {} }, connections, shares });
+  const message = () => ({ bytes: Buffer.alloc(1), bodyTail: [], bodyBytes: PIECE_BYTES }) as unknown as Message;
+  const ends = ['a', 'a', 'b'].map((connectionName) => loans.keep({ vhost: '/', connectionName }, message()));
+  loans.advance(clock.monotonicMs() + 6000);
+  const named = ends.map((end) => {
+    end();
+    return loans.slowReaders('/');
+  });
+  assert.deepEqual(named, [['a', 'b'], ['b'], []]);
+});
+
 test('a reader that settles nothing ends 5 s after a large sub-entry that cannot be unpacked', async () => {
   const scene = new Scene();
   await scene.append(scene.on(), '', ['first']);
