@@ -21,7 +21,7 @@ const options = option.read('node bench/work-queues.mjs [options]', {
   retries: option.whole(100_000, 'messages that wait for their retry'),
   timeout: option.whole(1500, 'milliseconds after which a node counts as dead; raise it on a busy machine'),
   failures: option.whole(5000, 'messages that fail per second'),
-  backlog: option.whole(1_000_000, 'waiting keys; delayed messages, or messages of one key, before the healthy jobs'),
+  backlog: option.whole(500_000, 'waiting keys; delayed messages, or messages of one key, before the healthy jobs'),
 });
 
 const workshop = new Workshop();
