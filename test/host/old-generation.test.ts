@@ -22,7 +22,7 @@ for (const [what, before, sinceLastMs, room, buffers, after] of [
   ['has an upper bound', 192, 100, 10_000, 70, 192],
   ['takes at most a third of the room below the watermark', 96, 100, 120, 70, 40],
   ['keeps its minimum without room', 96, 100, -50, 70, 24],
-  ['stays at a collection every five seconds', 96, 5000, 1000, 70, 96],
+  ['stays at a collection every second', 96, 1000, 1000, 70, 96],
   ['falls when collections are rare', 96, 10_000, 1000, 70, 48],
 ] as const) {
   test(`the allowance ${what}`, () => {
