@@ -1,6 +1,8 @@
 /**
  * One interface for connections of the four client protocols. All of them publish with confirms to `amq.topic`, the only
  * exchange that MQTT reaches, and consume with acknowledgements. Addresses have the forms that RabbitMQ 3.13 knows.
+ *
+ * Messages say that they are transient, which is RabbitMQ's default. Otherwise one that survives a restart would count as late.
  */
 import { once } from 'node:events';
 import { createConnection, type Socket } from 'node:net';
@@ -61,7 +63,8 @@ async function amqp091({ host, vhost, signal, closed, broken, log }: Dial): Prom
     amqplib: { model, main },
     async sender(routingKey, which) {
       const channel = which === 'main' ? main : await open();
-      return (body, answered) => unlessClosed(() => channel.publish(EXCHANGE, routingKey, body, {}, answered));
+      return (body, answered) =>
+        unlessClosed(() => channel.publish(EXCHANGE, routingKey, body, { persistent: false }, answered));
     },
     async consume(queue, onBody) {
       await main.consume(queue, (message) => {
@@ -105,7 +108,8 @@ async function amqp10(dial: Dial): Promise<Connection> {
       await once(sender, 'sendable');
       return (body, answered) => {
         // In rhea, a message without credit would hold up all links of its session.
-        if (sender.sendable()) waiting.set(sender.send({ body: rhea.message.data_section(body) }), answered);
+        if (sender.sendable())
+          waiting.set(sender.send({ durable: false, body: rhea.message.data_section(body) }), answered);
         else answered();
       };
     },
@@ -148,7 +152,7 @@ async function stomp(dial: Dial): Promise<Connection> {
   });
   return {
     sender: async (routingKey) => (body, answered) => {
-      const headers = { destination: `/topic/${routingKey}`, 'content-length': body.length };
+      const headers = { destination: `/topic/${routingKey}`, 'content-length': body.length, persistent: false };
       client.send('SEND', { ...headers, receipt: receiptFor(answered) }, body);
     },
     consume(queue, onBody) {
