@@ -4,8 +4,10 @@ import { once } from 'node:events';
 import { after, describe, type TestContext, test } from 'node:test';
 import amqp from 'amqplib';
 import rhea from 'rhea';
+import { Undecided } from '../../node/access/access.ts';
 import { UserRights } from '../../node/access/internal-permissions.ts';
 import { WithdrawnRights } from '../../node/access/withdrawn-rights.ts';
+import { BindingsByUser } from '../../node/broker/topology/bindings-by-user.ts';
 import { startNode } from '../../node/index.ts';
 import { ReasonCode } from '../../proto/mqtt/errors.ts';
 import { Code } from '../../proto/stream/frames.ts';
@@ -220,6 +222,72 @@ describe('a withdrawn right', { concurrency: true }, () => {
     assert.equal(String(((await channel.get('hundred')) || assert.fail()).content), 'held');
   });
 
+  for (const type of ['', 'direct', 'topic']) {
+    test(`leaves the other queues of a '${type}' exchange that gets the dead letters of 50 topics`, async (t) => {
+      const user = `fifty${type}`;
+      const deadLetterExchange = type === '' ? '' : user;
+      await userWith(api, user, '.*');
+      const { channel } = await channelOf(t, user);
+      channel.on('error', () => {});
+      if (type !== '') await channel.assertExchange(user, type);
+      const keys = Array.from({ length: 50 }, (_, index) => `${user}.${index}`);
+      for (const key of [...keys, `news.${user}`]) {
+        await channel.assertQueue(`${key}-in`, { deadLetterExchange, deadLetterRoutingKey: key });
+        await channel.bindQueue(`${key}-in`, 'amq.topic', key);
+        await channel.assertQueue(key);
+        if (type !== '') await channel.bindQueue(key, user, key);
+      }
+      await limitTopics(user, '^news');
+      assert.equal(await channel.get(`news.${user}`), false);
+      await channel.assertQueue(`${user}-new`, { deadLetterExchange: 'x' });
+      await assert.rejects(channel.get(keys.at(-1)!), /leads on to/);
+    });
+  }
+
+  type Step = (on: amqp.Channel, it: string) => Promise<unknown>;
+  const passing = (queue: string) => ({ deadLetterExchange: '', deadLetterRoutingKey: queue });
+  for (const [user, target, open, close] of [
+    ['joined', 'joined', (on, it) => on.bindQueue(it, it, ''), (on, it) => on.unbindQueue(it, it, '')],
+    [
+      'declared',
+      'declared-later',
+      (on, it) => on.assertExchange(`${it}-later`, 'direct', { alternateExchange: `${it}-last` }),
+      (on, it) => on.deleteExchange(`${it}-later`),
+    ],
+    [
+      'alternated',
+      'alternated',
+      (_, it) =>
+        api.ok('PUT', `/api/policies/%2F/${it}`, {
+          pattern: `^${it}$`,
+          definition: { 'alternate-exchange': `${it}-last` },
+        }),
+      (_, it) => api.ok('DELETE', `/api/policies/%2F/${it}`),
+    ],
+    ['matched', '', (on, it) => on.assertQueue(`${it}.a`, passing(it)), (on, it) => on.deleteQueue(`${it}.a`)],
+  ] as [string, string, Step, Step][]) {
+    test(`follows a way that an operator opens and closes later (${user})`, async (t) => {
+      await userWith(api, user, '.*');
+      const { connection, channel } = await channelOf(t, user);
+      const { channel: operator } = await channelOf(t, 'guest', ports.amqp, 'guest');
+      const isRefused = async () =>
+        (await connection.createChannel())
+          .on('error', () => {})
+          .get(user)
+          .then(Boolean, (error) => /leads on to/.test(error.message) || error);
+      for (const exchange of [user, `${user}-last`]) await channel.assertExchange(exchange, 'fanout');
+      await channel.bindQueue((await channel.assertQueue(user)).queue, `${user}-last`, '');
+      await channel.assertQueue(`${user}-in`, { deadLetterExchange: target });
+      await channel.bindQueue(`${user}-in`, 'amq.topic', `${user}.*`);
+      await limitTopics(user, '^news');
+      assert.equal(await isRefused(), false);
+      await open(operator, user);
+      await eventually(true, isRefused);
+      await close(operator, user);
+      await eventually(false, isRefused);
+    });
+  }
+
   test('ends a running consumer to which a later policy leads the topic', async (t) => {
     await prepare('rerouted');
     const { channel } = await channelOf(t, 'rerouted');
@@ -287,18 +355,23 @@ describe('a withdrawn right', { concurrency: true }, () => {
     await assert.rejects(get(), /topic 'fleet.truck.x'/);
   });
 
-  test('follows the dead letters of an MQTT level that has dots', async (t) => {
-    const fields = { ...(await userWith(api, 'levels', '.*')), ...persistent('levels') };
-    const { channel } = await channelOf(t, 'levels');
-    await channel.on('error', () => {}).assertExchange('levels', 'topic');
-    await channel.assertQueue('levels');
-    await channel.bindQueue('levels', 'levels', 'secret.*.*');
-    const policy = { pattern: '^mqtt-subscription-levels', definition: { 'dead-letter-exchange': 'levels' } };
-    await api.ok('PUT', '/api/policies/%2F/levels', policy);
-    await subscriberOf(ports.mqtt!, 'secret/+', fields);
-    await limitTopics('levels', '^news');
-    await assert.rejects(channel.get('levels'), /leads on to queue 'levels'/);
-  });
+  for (const [user, level] of [
+    ['levels', 'secret'],
+    ['starred', 'se*ret'],
+  ] as const) {
+    test(`follows the dead letters of an MQTT level that has dots, behind '${level}'`, async (t) => {
+      const fields = { ...(await userWith(api, user, '.*')), ...persistent(user) };
+      const { channel } = await channelOf(t, user);
+      await channel.on('error', () => {}).assertExchange(user, 'topic');
+      await channel.assertQueue(user);
+      await channel.bindQueue(user, user, `${level}.*.*`);
+      const policy = { pattern: `^mqtt-subscription-${user}`, definition: { 'dead-letter-exchange': user } };
+      await api.ok('PUT', `/api/policies/%2F/${user}`, policy);
+      await subscriberOf(ports.mqtt!, `${level}/+`, fields);
+      await limitTopics(user, '^news');
+      await assert.rejects(channel.get(user), new RegExp(`leads on to queue '${user}'`));
+    });
+  }
 
   test('is not assumed if another token of the user has bound a queue with the same dead-letter queue', async (t) => {
     const signer = new TestSigner();
@@ -462,4 +535,41 @@ test('a preview judges a user whose bindings take more than one turn to check', 
   for (let index = 0; index < 300; index++) await channel.bindQueue('many-in', 'amq.topic', 'k'.repeat(240) + index);
   const read = Array.from({ length: 40 }, (_, index) => `k+x${index}`).join('|');
   assert.doesNotMatch(JSON.stringify(await previewTopics('many', read)), /consumers-end|cannot be checked/);
+});
+
+test('a preview asks about each binding of a consumed queue once, also if it takes several turns', async (t) => {
+  const count = 300;
+  await prepare('once');
+  const { channel } = await channelOf(t, 'once');
+  await channel.consume('once', () => {});
+  for (let index = 0; index < count; index++) await channel.bindQueue('once', 'amq.topic', 'k'.repeat(240) + index);
+  const { mock } = t.mock.method(UserRights.prototype, 'isTopicAllowed');
+  await previewTopics(
+    'once',
+    Array.from({ length: 40 }, (_, index) => `x${index}|`)
+      .join('')
+      .concat('\\d$'),
+  );
+  const previewed = (mock.calls.find(({ error }) => error instanceof Undecided) ?? assert.fail()).this;
+  const calls = mock.calls.filter((call) => call.this === previewed);
+  // Once for the queue, and once for the ways that lead on.
+  assert.equal(calls.filter(({ error }) => error === undefined).length, 2 * count);
+});
+
+test('declarations away from a withdrawn topic do not repeat the walk along its ways', async (t) => {
+  await userWith(api, 'aside', '.*');
+  const { channel } = await channelOf(t, 'aside');
+  await channel.assertQueue('aside', { deadLetterExchange: 'aside' });
+  await channel.bindQueue('aside', 'amq.topic', 'secret');
+  await limitTopics('aside', '^news');
+  const { mock } = t.mock.method(BindingsByUser.prototype, 'reachOfRefused');
+  for (const key of ['news.a', 'news.b', 'news.c']) {
+    const { queue } = await channel.assertQueue('');
+    await channel.bindQueue(queue, 'amq.topic', key);
+    await channel.get(queue);
+    await channel.deleteQueue(queue);
+  }
+  const reaches = mock.calls.filter((call) => call.arguments[0] === 'aside').map(({ result }) => result);
+  assert.ok(reaches.length >= 3);
+  assert.equal(new Set(reaches).size, 1);
 });

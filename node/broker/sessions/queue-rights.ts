@@ -113,12 +113,11 @@ function reachedRefusal(
 ): Refusal | null {
   const { readingId } = identity.rights;
   if (readingId === undefined || identity.clientId !== undefined) return null;
-  const { vhosts, generation } = context.topology;
   const isAllowed = (binding: Binding): boolean => subscriptionRefusal(context, identity, binding) === null;
-  const vhost = vhosts.get(identity.vhost);
+  const vhost = context.topology.vhosts.get(identity.vhost);
   if (vhost === undefined) return null;
   const bindings = context.previewed ?? vhost.topicBindings;
-  const reach = bindings.reachOfRefused(identity.user, readingId, generation, isAllowed);
+  const reach = bindings.reachOfRefused(identity.user, readingId, isAllowed);
   const origin = reach && originAt(vhost, reach, kind, name, bindingKey);
   if (origin === null) return null;
   const { destinationKind, destination } = origin.definition;
@@ -146,33 +145,35 @@ export function bindingRefusal({ topology }: RightsContext, identity: Identity, 
   );
 }
 
-interface Progress {
-  readonly generation: number;
-  readonly questions: Iterator<Question>;
-  current: IteratorResult<Question>;
+/** Returns a question for the first refusal. If it had to wait, it continues where it stopped. */
+export function joined(questions: Iterator<Question>): Question {
+  let current = questions.next();
+  return () => {
+    for (; current.done !== true; current = questions.next()) {
+      const refusal = current.value();
+      if (refusal !== null) return refusal;
+    }
+    return null;
+  };
 }
 
-/**
- * Checks the own bindings for one session. A queue can have thousands, so the result is kept for the next `basic.get`, and a
- * check that had to wait continues where it stopped.
- */
+/** Checks the own bindings for one session. A queue can have thousands, so the result is kept for the next `basic.get`. */
 export class OwnBindings {
-  private readonly byQueue = new WeakMap<Queue, Progress>();
+  /** A check has no `ask` after it has passed. */
+  private readonly byQueue = new WeakMap<Queue, { readonly generation: number; ask: Question | null }>();
 
   /** @throws Refusal, Undecided */
   check(context: RightsContext, identity: Identity, queue: Queue): void {
     const { generation } = context.topology;
-    let progress = this.byQueue.get(queue);
-    if (progress === undefined || (progress.current.done === true && progress.generation !== generation)) {
-      const questions = ownBindingQuestions(context, identity, queue.definition);
-      progress = { generation, questions, current: questions.next() };
-      this.byQueue.set(queue, progress);
+    let check = this.byQueue.get(queue);
+    if (check === undefined || (check.ask === null && check.generation !== generation)) {
+      check = { generation, ask: joined(ownBindingQuestions(context, identity, queue.definition)) };
+      this.byQueue.set(queue, check);
     }
-    for (; progress.current.done !== true; progress.current = progress.questions.next()) {
-      const refusal = progress.current.value();
-      if (refusal === null) continue;
-      this.byQueue.delete(queue);
-      throw refusal;
-    }
+    const refusal = check.ask?.() ?? null;
+    check.ask = null;
+    if (refusal === null) return;
+    this.byQueue.delete(queue);
+    throw refusal;
   }
 }

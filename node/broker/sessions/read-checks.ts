@@ -7,6 +7,7 @@ import type { Identity, Reader } from '../front-end/session.ts';
 import { vhostRefusal } from '../publishing/permissions.ts';
 import {
   bindingRefusal,
+  joined,
   ownBindingQuestions,
   type Question,
   queueRefusal,
@@ -60,9 +61,8 @@ export function* judgeReaders(
     if (identity?.user !== login.user || identity.vhost !== login.vhost || identity.rights.guards !== undefined)
       continue;
     for (const reader of [...readers.values()]) {
-      const isRefused = (): boolean =>
-        questionsOf({ ...context, previewed }, { ...identity, ...login }, reader).some((ask) => ask() !== null);
-      yield { identity, reader, isRefused };
+      const ask = joined(questionsOf({ ...context, previewed }, { ...identity, ...login }, reader));
+      yield { identity, reader, isRefused: () => ask() !== null };
     }
   }
 }

@@ -2,26 +2,28 @@
  * The topic bindings that each user has made in a vhost. It remembers which of them the user's rights allow, so that each
  * binding is checked once, until these rights change.
  */
-import type { Binding } from '../exchange/binding.ts';
-import { type Places, type Reach, reachOf } from './reach.ts';
+import type { Binding, Destination } from '../exchange/binding.ts';
+import { originAt, type Places, type Reach, reachOf } from './reach.ts';
 
 /** The results of checking a user's bindings, valid while its `readingId` stays the same. A binding in neither set is allowed. */
 interface Verdicts {
   readonly readingId: object;
   readonly unchecked: Set<Binding>;
   readonly refused: Set<Binding>;
-  reach: (Reach & { readonly generation: number }) | null;
 }
 
 export class BindingsByUser {
   private readonly vhost: Places;
   private readonly byUser = new Map<string, { readonly all: Set<Binding>; verdicts: Verdicts | null }>();
+  /** Where the refused bindings of a user lead. It is kept until they change, or one of these places does. */
+  private readonly reaches = new Map<string, Reach>();
 
   constructor(vhost: Places) {
     this.vhost = vhost;
   }
 
   add(binding: Binding): void {
+    this.onWaysChanged('exchange', binding.definition.source);
     if (!binding.source.type.hasTopicPermissions) return;
     const own = this.byUser.getOrInsertComputed(binding.definition.user, () => ({ all: new Set(), verdicts: null }));
     own.all.add(binding);
@@ -29,11 +31,17 @@ export class BindingsByUser {
   }
 
   delete(binding: Binding): void {
+    this.onWaysChanged('exchange', binding.definition.source);
     const own = this.byUser.get(binding.definition.user);
     own?.all.delete(binding);
     own?.verdicts?.unchecked.delete(binding);
-    own?.verdicts?.refused.delete(binding);
+    if (own?.verdicts?.refused.delete(binding)) this.reaches.delete(binding.definition.user);
     if (own?.all.size === 0) this.byUser.delete(binding.definition.user);
+  }
+
+  /** Call it if the ways out of a queue or an exchange may have changed, also by its creation or deletion. */
+  onWaysChanged(kind: Destination['kind'], name: string): void {
+    for (const [user, reach] of this.reaches) if (originAt(this.vhost, reach, kind, name)) this.reaches.delete(user);
   }
 
   /** Returns the bindings of one user, without their verdicts. */
@@ -49,27 +57,23 @@ export class BindingsByUser {
 
   /**
    * Returns where the bindings lead that the user could not make again, or null if it has none.
-   * @param generation of the topology
    * @param isAllowed if it throws, the next call continues there
    */
-  reachOfRefused(
-    user: string,
-    readingId: object,
-    generation: number,
-    isAllowed: (binding: Binding) => boolean,
-  ): Reach | null {
+  reachOfRefused(user: string, readingId: object, isAllowed: (binding: Binding) => boolean): Reach | null {
     const own = this.byUser.get(user);
     if (own === undefined) return null;
-    if (own.verdicts?.readingId !== readingId)
-      own.verdicts = { readingId, unchecked: new Set(own.all), refused: new Set(), reach: null };
-    const { verdicts } = own;
-    for (const binding of verdicts.unchecked) {
-      if (!isAllowed(binding)) verdicts.refused.add(binding);
-      verdicts.unchecked.delete(binding);
+    if (own.verdicts?.readingId !== readingId) {
+      own.verdicts = { readingId, unchecked: new Set(own.all), refused: new Set() };
+      this.reaches.delete(user);
     }
-    if (verdicts.refused.size === 0) verdicts.reach = null;
-    else if (verdicts.reach?.generation !== generation)
-      verdicts.reach = { ...reachOf(this.vhost, verdicts.refused), generation };
-    return verdicts.reach;
+    const { unchecked, refused } = own.verdicts;
+    for (const binding of unchecked) {
+      if (!isAllowed(binding)) {
+        refused.add(binding);
+        this.reaches.delete(user);
+      }
+      unchecked.delete(binding);
+    }
+    return refused.size === 0 ? null : this.reaches.getOrInsertComputed(user, () => reachOf(this.vhost, refused));
   }
 }

@@ -5,13 +5,14 @@
 import { FILTER_ARGUMENT } from '../../../cluster/metadata/subscription-queue.ts';
 import { findField } from '../../../proto/amqp091/field-table.ts';
 import { Binding, type Destination, type QueueDestination } from '../exchange/binding.ts';
-import type { Exchange } from '../exchange/exchange.ts';
-import { Matches } from '../exchange/matches.ts';
+import { Exchange } from '../exchange/exchange.ts';
+import { Matches, TOPIC_STEPS_MAX } from '../exchange/matches.ts';
 
 /**
- * Further keys at one place count as unknown: first those from one exchange, and then all. So the cost is linear in the size
- * of the vhost.
+ * After this many steps, a place takes only KEYS_MAX keys. Further ones count as unknown: first those from one exchange, and
+ * then all. So the cost is linear in the size of the vhost.
  */
+const EXACT_STEPS_MAX = 100_000;
 const KEYS_MAX = 32;
 
 /** The fixed key of a dead letter, or the binding that the key has matched. If it is unknown, the exchange that it has passed, or null. */
@@ -27,32 +28,37 @@ export interface Places {
 
 export function reachOf(vhost: Places, origins: Iterable<Binding>): Reach {
   const reach: Reach = { queue: new Map(), exchange: new Map() };
-  const pending: (readonly [Destination, Key, Binding])[] = [];
-  const enter = (kind: Destination['kind'], name: string, key: Key, origin: Binding): void => {
-    const place = (kind === 'queue' ? vhost.queues : vhost.exchanges).get(name);
-    const passed = key instanceof Binding ? key.source : typeof key === 'string' ? null : key;
-    if (place === passed) return; // its other bindings have had these messages already
-    const keys = reach[kind].getOrInsertComputed(name, () => new Map());
-    if (keys.has(key) || keys.has(passed) || keys.has(null)) return;
-    const known = keys.size < KEYS_MAX ? key : keys.size === KEYS_MAX ? passed : null;
-    keys.set(known, origin);
-    if (place !== undefined) pending.push([place, known, origin]);
+  const ways: (readonly [Destination['kind'], string, Key, Binding])[] = [];
+  const effort = { steps: 0 };
+  const follow = ({ definition }: Binding, key: Key, origin: Binding): void => {
+    ways.push([definition.destinationKind, definition.destination, key, origin]);
   };
-  const follow = ({ definition }: Binding, key: Key, origin: Binding): void =>
-    enter(definition.destinationKind, definition.destination, key, origin);
 
   for (const origin of origins) follow(origin, origin, origin);
-  for (const [place, key, origin] of pending) {
+  for (const [kind, name, arriving, origin] of ways) {
+    const namesake = kind === 'exchange' && name === '' ? fixedKeyOf(arriving) : null;
+    if (namesake !== null) {
+      ways.push(['queue', namesake, arriving, origin]);
+      continue;
+    }
+    const place = (kind === 'queue' ? vhost.queues : vhost.exchanges).get(name);
+    const passed = arriving instanceof Binding ? arriving.source : typeof arriving === 'string' ? null : arriving;
+    if (place === passed) continue; // its other bindings have had these messages already
+    const keys = reach[kind].getOrInsertComputed(name, () => new Map());
+    if (keys.has(arriving) || keys.has(passed) || keys.has(null)) continue;
+    const isExact = keys.size < KEYS_MAX || ways.length + effort.steps < EXACT_STEPS_MAX;
+    const key = isExact ? arriving : keys.keys().some((known) => known instanceof Exchange) ? null : passed;
+    keys.set(key, origin);
+    if (place === undefined) continue;
     if (place.kind === 'queue') {
       const { deadLetterExchange, deadLetterRoutingKey } = place.queue.settings;
-      if (deadLetterExchange !== null) enter('exchange', deadLetterExchange, deadLetterRoutingKey ?? key, origin);
-    } else if (place.definition.name === '') {
-      const fixed = fixedKeyOf(key);
-      const names = fixed === null ? vhost.queues.keys().filter(takersOf(place, key)) : [fixed];
-      for (const name of names) enter('queue', name, key, origin);
+      if (deadLetterExchange !== null) ways.push(['exchange', deadLetterExchange, deadLetterRoutingKey ?? key, origin]);
+    } else if (name === '') {
+      effort.steps += vhost.queues.size;
+      for (const queue of vhost.queues.keys().filter(takersOf(place, key))) ways.push(['queue', queue, key, origin]);
     } else {
-      for (const binding of bindingsFor(place, key)) follow(binding, key, origin);
-      if (place.alternateExchange !== null) enter('exchange', place.alternateExchange, key, origin);
+      for (const binding of bindingsFor(place, key, effort)) follow(binding, key, origin);
+      if (place.alternateExchange !== null) ways.push(['exchange', place.alternateExchange, key, origin]);
     }
   }
   return reach;
@@ -70,7 +76,7 @@ export function originAt(
   bindingKey?: string,
 ): Binding | null {
   for (const [key, origin] of reach[kind].get(name) ?? []) {
-    if (bindingKey === undefined || takersOf(vhost.exchanges.get(name)!, key)(bindingKey)) return origin;
+    if (bindingKey === undefined || takersOf(vhost.exchanges.get(name), key)(bindingKey)) return origin;
   }
   // The default exchange binds each new queue with its name.
   return kind === 'queue' ? originAt(vhost, reach, 'exchange', '', name) : null;
@@ -78,8 +84,8 @@ export function originAt(
 
 /** A level of an MQTT topic can contain dots, so `+` can stand for several words. */
 function patternOf({ definition }: Binding): string {
-  const isFilter = findField(definition.arguments, FILTER_ARGUMENT) !== null;
-  return isFilter ? definition.routingKey.replaceAll('*', '#') : definition.routingKey;
+  if (findField(definition.arguments, FILTER_ARGUMENT) === null) return definition.routingKey;
+  return definition.routingKey.replaceAll(/(?<![^.])\*(?![^.])/g, '#');
 }
 
 function fixedKeyOf(key: Key): string | null {
@@ -88,7 +94,7 @@ function fixedKeyOf(key: Key): string | null {
 }
 
 /** Returns a test that is false for a binding key that certainly takes no such message. Words between two `#` are not compared. */
-function takersOf(exchange: Exchange, key: Key): (bindingKey: string) => boolean {
+function takersOf(exchange: Exchange | undefined, key: Key): (bindingKey: string) => boolean {
   const pattern = key instanceof Binding ? patternOf(key) : key;
   if (typeof pattern !== 'string' || !routesByKey(exchange)) return () => true;
   const words = pattern.split('.');
@@ -106,8 +112,8 @@ function beginAlike(a: readonly string[], b: readonly string[]): boolean {
   return true;
 }
 
-function routesByKey({ definition }: Exchange): boolean {
-  return definition.type === 'direct' || definition.type === 'topic';
+function routesByKey(exchange: Exchange | undefined): boolean {
+  return exchange?.definition.type === 'direct' || exchange?.definition.type === 'topic';
 }
 
 class Finder extends Matches {
@@ -118,13 +124,15 @@ class Finder extends Matches {
   }
 }
 
-function bindingsFor(exchange: Exchange, key: Key): Iterable<Binding> {
+function bindingsFor(exchange: Exchange, key: Key, effort: { steps: number }): Iterable<Binding> {
   const fixed = fixedKeyOf(key);
   if (fixed !== null && routesByKey(exchange)) {
     const finder = new Finder();
     exchange.table.match(fixed, finder);
+    effort.steps += TOPIC_STEPS_MAX - finder.topicStepsLeft;
     if (finder.topicStepsLeft > 0) return finder.bindings;
   }
+  effort.steps += exchange.bindingsFrom.size;
   const mayTake = takersOf(exchange, key);
   return exchange.bindingsFrom.values().filter((binding) => mayTake(patternOf(binding)));
 }

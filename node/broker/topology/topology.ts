@@ -22,7 +22,7 @@ import { BEHAVIOUR_ROW_KEY } from '../../../cluster/metadata/quorum-behaviour.ts
 import type { MetadataListener, MetadataView } from '../../../cluster/metadata-client.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
 import { hasMovableWork } from '../calls/movable-work.ts';
-import { Binding, QueueDestination } from '../exchange/binding.ts';
+import { Binding, type Destination, QueueDestination } from '../exchange/binding.ts';
 import { DefaultTable } from '../exchange/default-exchange.ts';
 import { type BindingTable, Exchange, type ExchangeType } from '../exchange/exchange.ts';
 import type { ExchangeTypes } from '../exchange/registry.ts';
@@ -138,7 +138,7 @@ export class Topology implements MetadataListener {
     queue.onDefinition(definition, this.parts.policies.ofQueue(definition));
     const { deadLetterExchange, deadLetterRoutingKey } = queue.settings;
     if (deadLetterExchange !== settings.deadLetterExchange || deadLetterRoutingKey !== settings.deadLetterRoutingKey)
-      this.currentGeneration++;
+      this.onWaysChanged('queue', definition);
   }
 
   refreshExchange(exchange: Exchange): void {
@@ -146,6 +146,11 @@ export class Topology implements MetadataListener {
     if (JSON.stringify(policy) === JSON.stringify(exchange.policy)) return;
     exchange.policy = policy;
     exchange.alternateExchange = alternateExchangeOf(exchange.definition, policy);
+    this.onWaysChanged('exchange', exchange.definition);
+  }
+
+  private onWaysChanged(kind: Destination['kind'], { vhost, name }: QueueDefinition | ExchangeDefinition): void {
+    this.vhosts.get(vhost)?.topicBindings.onWaysChanged(kind, name);
     this.currentGeneration++;
   }
 
@@ -164,10 +169,12 @@ export class Topology implements MetadataListener {
       case 'exchanges':
         if (change.before !== null) this.removeExchange(change.before, change.after);
         if (change.after !== null) this.addExchange(change.after);
+        this.onWaysChanged('exchange', (change.after ?? change.before)!);
         return true;
       case 'queues':
         if (change.before !== null && change.before.id !== change.after?.id) this.removeQueue(change.before);
         if (change.after !== null) this.putQueue(change.after);
+        this.onWaysChanged('queue', (change.after ?? change.before)!);
         return true;
       case 'bindings':
         if (change.before !== null) this.removeBinding(change.key, change.before);
