@@ -3,7 +3,7 @@
  * binding is checked once, until these rights change.
  */
 import type { Binding, Destination } from '../exchange/binding.ts';
-import { originAt, type Places, type Reach, reachOf } from './reach.ts';
+import { type Places, type Reach, reachOf } from './reach.ts';
 
 /** The results of checking a user's bindings, valid while its `readingId` stays the same. A binding in neither set is allowed. */
 interface Verdicts {
@@ -41,7 +41,10 @@ export class BindingsByUser {
 
   /** Call it if the ways out of a queue or an exchange may have changed, also by its creation or deletion. */
   onWaysChanged(kind: Destination['kind'], name: string): void {
-    for (const [user, reach] of this.reaches) if (originAt(this.vhost, reach, kind, name)) this.reaches.delete(user);
+    for (const [user, reach] of this.reaches) {
+      // Each queue is a way out of the default exchange.
+      if (reach[kind].has(name) || (kind === 'queue' && reach.exchange.has(''))) this.reaches.delete(user);
+    }
   }
 
   /** Returns the bindings of one user, without their verdicts. */
