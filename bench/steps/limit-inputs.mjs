@@ -49,6 +49,8 @@ export function inputOperations(stage, part) {
       client.write(frames.consume(1, 'tested-headers'));
       await client.until(id.deliver, 100);
       client.write(frames.nack(1, 100, false));
+      // After a failover, those come again whose dead letters were on their way.
+      client.onMethod = (method) => method === id.deliver && client.write(frames.nack(1, 0, false));
       await untilCount('tested-dead', 100);
     },
     'peek at them': () => api(stage, 'GET', 'queues/%2f/tested-dead/messages?count=100&header=0'),
