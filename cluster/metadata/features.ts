@@ -18,8 +18,9 @@ interface Feature {
   readonly description: string;
 }
 
-/** The features of this release. After it, their names move to node/upgrade/old-flags.ts, and their second paths go. */
+/** The features above `OLDEST_LEVEL`. When that rises, their names move to node/upgrade/old-flags.ts, and their second paths go. */
 const FEATURES = {
+  binding_takeovers: { level: 22, description: 'A bind by another user takes a binding over' },
   group_settings: { level: 21, description: 'A message group has settings of its own, and a length limit' },
   guarded_positions: { level: 21, description: 'A leader checks the positions that a purge or a deletion names' },
   job_search: { level: 21, description: 'A leader finds messages by their group and ids, also unacknowledged ones' },
@@ -38,7 +39,7 @@ export type FeatureName = keyof typeof FEATURES;
 /** Level of a cluster with members of the first release. */
 export const FIRST_FEATURE_LEVEL = 1;
 
-/** The previous release, and its level. A broker never runs below that level (node/upgrade/), or links with an older node. */
+/** The oldest release with which a node links, and its level. A broker never runs below that level (node/upgrade/). */
 export const OLDEST_RELEASE = '0.16.0';
 export const OLDEST_LEVEL = 20;
 

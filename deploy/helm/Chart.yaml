@@ -1,5 +1,5 @@
 apiVersion: v2
 name: warren
 description: A cluster of Warren, a message broker for clients written for RabbitMQ.
-version: 0.17.0
-appVersion: 0.17.0
+version: 0.18.0
+appVersion: 0.18.0

@@ -52,7 +52,7 @@ spec:
               app.kubernetes.io/name: warren
       containers:
         - name: warren
-          image: warren:0.17.0
+          image: warren:0.18.0
           command: [warren, --data-dir, /var/lib/warren, --config, /etc/warren/warren.conf]
           env:
             # The cookie is not mounted as a file: fsGroup would make it group-readable, which Warren refuses.

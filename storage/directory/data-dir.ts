@@ -47,7 +47,7 @@ import { DiskSpaceWatch } from './space-watch.ts';
 import { beginRun, endRun, isCrashLoop } from './unfinished-runs.ts';
 
 /** The newest format that this release can read: `FEATURE_LEVEL`. */
-export const DATA_VERSION = 21;
+export const DATA_VERSION = 22;
 /** The format of a new directory. It may join a cluster that can still return to the previous release. */
 const NEW_DATA_VERSION = 20;
 /** The format with streams but without their list, whose absence shows the loss of the folder in later formats. */

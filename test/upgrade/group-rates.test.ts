@@ -8,12 +8,12 @@ import { FEATURE_LEVEL } from '../../cluster/metadata/features.ts';
 import { withChannel } from '../chaos/clients.ts';
 import { eventually } from '../support/wait-for.ts';
 import { formatOf, HOLD, startOldCluster } from './node.ts';
-import { oldRelease, PREVIOUS_RELEASE } from './old-release.ts';
+import { OLDEST_LINKED_RELEASE, oldRelease } from './old-release.ts';
 
 const HOURLY = { 'message-group-by': 'header:customer', 'message-group-rate': 1, 'delivery-rate-period': 3_600_000 };
 
 test('a group that was served waits after an upgrade, a rollback and a restart, and a new one only after the rollback', async (context) => {
-  const old = oldRelease(PREVIOUS_RELEASE);
+  const old = oldRelease(OLDEST_LINKED_RELEASE);
   const nodes = await startOldCluster(context, 3, old);
   const first = nodes[0]!;
   const url = `amqp://127.0.0.1:${first.place.amqp}`;

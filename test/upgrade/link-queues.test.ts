@@ -8,10 +8,10 @@ import { clientOf } from '../clustered/support/local-cluster.ts';
 import { NEWS, Site, startBroker } from '../plugins/federation/support.ts';
 import { eventually } from '../support/wait-for.ts';
 import { HOLD, startOldCluster } from './node.ts';
-import { oldRelease, PREVIOUS_RELEASE } from './old-release.ts';
+import { OLDEST_LINKED_RELEASE, oldRelease } from './old-release.ts';
 
 test('the queues of links keep their names and messages in every step of an upgrade', async (t) => {
-  const old = oldRelease(PREVIOUS_RELEASE);
+  const old = oldRelease(OLDEST_LINKED_RELEASE);
   const up = await Site.open(t, await startBroker(t, 'far'), 'v');
   const nodes = await startOldCluster(t, 2, old, HOLD);
   const [a, b] = nodes as [(typeof nodes)[0], (typeof nodes)[0]];

@@ -5,6 +5,7 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { OLDEST_LEVEL } from '../../cluster/metadata/features.ts';
 import { RELEASES } from '../support/releases.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
@@ -14,6 +15,9 @@ export type Release = `level${number}`;
 
 /** The last release. It may have all features of this checkout. */
 export const PREVIOUS_RELEASE: Release = `level${RELEASES.at(-1)!.format}`;
+
+/** The oldest release with which this checkout can share a cluster. */
+export const OLDEST_LINKED_RELEASE: Release = `level${OLDEST_LEVEL}`;
 
 /** The programs that were built. */
 const programs = new Map<string, string>();

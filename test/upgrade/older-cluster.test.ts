@@ -6,7 +6,7 @@ import { bodies, publish, take } from '../clustered/support/local-cluster.ts';
 import { sampleOf } from '../support/case-count.ts';
 import { eventually } from '../support/wait-for.ts';
 import { featuresDisabled, HOLD, startOldCluster } from './node.ts';
-import { oldRelease, PREVIOUS_RELEASE, type Release } from './old-release.ts';
+import { OLDEST_LINKED_RELEASE, oldRelease, type Release } from './old-release.ts';
 
 for (const [release, remedy] of sampleOf<readonly [Release, string]>([
   ['level8', 'stops all nodes'],
@@ -34,7 +34,7 @@ for (const [release, remedy] of sampleOf<readonly [Release, string]>([
       await Promise.all(nodes.map((node) => node.start(null)));
     } else {
       // The hold of the first round does not stop the second.
-      for (const node of nodes) await node.stop().then(() => node.start(oldRelease(PREVIOUS_RELEASE), HOLD));
+      for (const node of nodes) await node.stop().then(() => node.start(oldRelease(OLDEST_LINKED_RELEASE), HOLD));
       for (const node of nodes) await node.stop().then(() => node.start(null));
     }
     await eventually('', () => featuresDisabled(first));

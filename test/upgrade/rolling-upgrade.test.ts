@@ -14,7 +14,7 @@ import { longTest } from '../support/case-count.ts';
 import { eventually } from '../support/wait-for.ts';
 import { declareBacklogs, expectBacklogs, mirrorsOfBacklogs, withUnacknowledged } from './fragile-queues.ts';
 import { featuresDisabled, formatOf, HOLD, startOldCluster, tlsSettings, type UpgradedNode } from './node.ts';
-import { oldRelease, PREVIOUS_RELEASE } from './old-release.ts';
+import { OLDEST_LINKED_RELEASE, oldRelease, PREVIOUS_RELEASE } from './old-release.ts';
 
 const PER_SECOND = 20;
 /** Time that clients may need to reconnect, in addition to the restart itself. */
@@ -67,9 +67,9 @@ test('an upgrade with TLS between the nodes enables its features after the delay
 });
 
 longTest(
-  'a cluster that still holds the level before that of the previous release is upgraded and rolled back',
+  'a cluster that still holds the level before that of the oldest linked release is upgraded and rolled back',
   async (context) => {
-    const old = oldRelease(PREVIOUS_RELEASE);
+    const old = oldRelease(OLDEST_LINKED_RELEASE);
     const { nodes, restart, finish } = await underLoad(context, {}, `level${OLDEST_LEVEL - 1}`);
     for (const node of nodes) await restart(node, () => node.start(old, HOLD));
     assert.deepEqual(new Set(nodes.map(formatOf)), new Set([OLDEST_LEVEL - 1]));

@@ -1,5 +1,5 @@
 /** Reports the feature flags that are still disabled after an upgrade. Enabling them rules out a rollback. Pure. */
-import { type FeatureStatus, OLDEST_RELEASE } from '../../../../cluster/metadata/features.ts';
+import type { FeatureStatus } from '../../../../cluster/metadata/features.ts';
 import { count, duration } from '../../../base/words.ts';
 import { type Finding, note, warning } from '../finding.ts';
 import { enableFeatures } from '../fixes.ts';
@@ -16,7 +16,7 @@ export function explainFeatures(
 ): Finding | null {
   const waiting = features.filter(({ isEnabled }) => !isEnabled);
   if (waiting.length === 0) return null;
-  const rollback = `The upgrade can be rolled back to version ${OLDEST_RELEASE}.`;
+  const rollback = 'The upgrade can still be rolled back.';
   const text = `The cluster runs without ${count(waiting.length, 'feature')} of this release. ${rollback}`;
   const missing = waiting.map(({ name, description }) => `disabled: ${name} (${description})`);
   const command = "run 'warrenctl enable_feature_flag all'. That cannot be undone.";
