@@ -187,6 +187,7 @@ export const longTests = [
   // Many starts of a real process, full disks, and hundreds of megabytes of messages.
   'network/stranger-ports',
   'clustered/edges',
+  'clustered/odd-systems',
   'crash/backlog',
   'crash/body-files',
   'crash/shared-pieces',

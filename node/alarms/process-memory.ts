@@ -10,6 +10,7 @@
 import { readFileSync } from 'node:fs';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { type GarbageCollector, garbageCollector } from '../base/garbage-collector.ts';
+import { memoryUsage } from '../base/memory-usage.ts';
 import { HeapLimit } from './heap-limit.ts';
 
 export interface MemoryReading {
@@ -36,16 +37,13 @@ const STEADY_BYTES = 1024 * 1024;
 export class SystemMemoryReaders implements MemoryReaders {
   private readonly heapLimit = new HeapLimit();
   private readonly nativeBytes: number;
-  /** The last value that was read. */
-  private residentBytes: number;
   private last: { readonly reading: MemoryReading; readonly atMs: number; readonly v8Bytes: number } | null = null;
   private collector: GarbageCollector | null = null;
 
   /** @param nativeBytesMax memory that the databases may use in addition to their current use */
   constructor(nativeBytesMax: number) {
-    const { heapTotal, arrayBuffers } = process.memoryUsage();
-    this.residentBytes = anonymousBytes();
-    this.nativeBytes = Math.max(0, this.residentBytes - heapTotal - arrayBuffers) + nativeBytesMax;
+    const { rss, heapTotal, arrayBuffers } = memoryUsage();
+    this.nativeBytes = Math.max(0, (anonymousBytes() || rss) - heapTotal - arrayBuffers) + nativeBytesMax;
   }
 
   read(): MemoryReading {
@@ -60,23 +58,12 @@ export class SystemMemoryReaders implements MemoryReaders {
   }
 
   private measure(): MemoryReading {
-    const { heapUsed, arrayBuffers } = this.readUsage();
-    const { residentBytes } = this;
+    const { rss, heapUsed, arrayBuffers } = memoryUsage();
+    const residentBytes = anonymousBytes() || rss;
     const inUseBytes = Math.min(residentBytes, this.nativeBytes + heapUsed + arrayBuffers);
     const heapUsedBytes = heapUsed - youngBytes();
     const heapLimitBytes = this.heapLimit.bytes(heapUsedBytes);
     return { residentBytes, inUseBytes, heapUsedBytes, heapLimitBytes };
-  }
-
-  /** Reads the memory usage. That needs a free file descriptor. If there is none, V8's statistics are used instead. */
-  private readUsage(): { readonly heapUsed: number; readonly arrayBuffers: number } {
-    try {
-      this.residentBytes = anonymousBytes();
-      return process.memoryUsage();
-    } catch {
-      const { used_heap_size: heapUsed, external_memory: arrayBuffers } = getHeapStatistics();
-      return { heapUsed, arrayBuffers };
-    }
   }
 
   collect(): number {
@@ -99,13 +86,11 @@ function youngBytes(): number {
   return bytes;
 }
 
-/** Returns the resident memory without mapped files, or all of it if the system does not report them. */
+/** Returns the resident memory without mapped files, or 0 if the system does not report it. */
 function anonymousBytes(): number {
   try {
-    const [, kibibytes] = /^RssAnon:\s+(\d+) kB$/m.exec(readFileSync('/proc/self/status', 'latin1')) ?? [];
-    if (kibibytes !== undefined) return Number(kibibytes) * 1024;
+    return 1024 * Number(/^RssAnon:\s+(\d+) kB$/m.exec(readFileSync('/proc/self/status', 'latin1'))?.[1] ?? 0);
   } catch {
-    // expected: the system is not Linux
+    return 0; // expected: the system is not Linux
   }
-  return process.memoryUsage.rss();
 }

@@ -25,16 +25,17 @@ export const systemMemoryFiles: MemoryFiles = {
   machineBytes: totalmem,
 };
 
+/** No machine has 1 PiB. Larger figures mean "no limit". */
+const MEMORY_BYTES_MAX = 2 ** 50;
+/** The memory that is assumed if no source knows it, as in RabbitMQ. */
+const UNKNOWN_BYTES = 2 ** 30;
+
 export function totalMemoryBytes(files: MemoryFiles = systemMemoryFiles): number {
-  let bytes = files.machineBytes();
-  for (const folder of groupFolders(files, 'memory')) {
-    const read = (name: string): string | undefined => files.readText(`${folder}/memory.${name}`)?.trim();
-    const text = read('max') ?? read('limit_in_bytes') ?? 'max';
-    if (!/^\d+$/.test(text)) continue;
-    const limit = Number(text);
-    if (limit > 0 && limit < bytes) bytes = limit;
-  }
-  return bytes;
+  const limits = groupFolders(files, 'memory').map((folder) =>
+    Number(files.readText(`${folder}/memory.max`) ?? files.readText(`${folder}/memory.limit_in_bytes`)),
+  );
+  const known = [files.machineBytes(), ...limits].filter((bytes) => bytes > 0 && bytes < MEMORY_BYTES_MAX);
+  return known.length === 0 ? UNKNOWN_BYTES : Math.min(...known);
 }
 
 /** Returns the folders of the control group of this process and its ancestors. The smallest limit applies. */

@@ -324,7 +324,7 @@ async function raiseIncarnation(path: string, diskId: string, isNew: boolean, ve
   const found = await readCommitNote(path);
   const note = found?.diskId === diskId ? found : null;
   const counted = isNew ? 0 : await readIncarnation(file, note, policy);
-  const before = counted ?? Math.max(Math.floor(Date.now() / 1000), note?.incarnationMax ?? 0);
+  const before = counted ?? Math.max(Math.min(Math.floor(Date.now() / 1000), 2 ** 32), note?.incarnationMax ?? 0);
   if (counted === null) policy.onLoss(`the number of starts is unknown, so the count continues from ${before}`, null);
   const isCurrent = note !== null && (counted ?? 0) <= note.incarnationMax;
   if (version >= LAST_COMMITS_VERSION && !isCurrent) {

@@ -385,3 +385,16 @@ test('total memory is the lowest limit of the machine, the cgroup (v1 or v2) and
     assert.equal(totalMemoryBytes({ readText: (path) => files[path] ?? null, machineBytes: () => 1000 }), bytes, name);
   }
 });
+
+test('a size of memory that is zero or absurd is unknown, and 1 GiB is assumed if no size is known', () => {
+  for (const [machineBytes, limit, bytes] of [
+    [0, '400\n', 400],
+    [2 ** 64, '400\n', 400],
+    [1000, '0\n', 1000],
+    [1000, '', 1000],
+    [0, null, 2 ** 30],
+    [2 ** 64, '18446744073709551615\n', 2 ** 30],
+  ] as const) {
+    assert.equal(totalMemoryBytes({ readText: () => limit, machineBytes: () => machineBytes }), bytes);
+  }
+});

@@ -113,6 +113,8 @@ test('some descriptors are reserved for files, links and operators, unless there
     Infinity,
   );
   assert.equal(parseDescriptorsMax(''), Infinity);
+  assert.equal(parseDescriptorsMax('Max open files  0  0  files'), Infinity);
+  assert.equal(parseDescriptorsMax('Max open files  18446744073709551614  unlimited  files'), 2 ** 31 - 1);
   for (const [total, clients, links] of [
     [64, 48, 56],
     [200, 168, 184],

@@ -20,6 +20,8 @@ const SPARE_SHARE_MAX = 1 / 4;
 /** Minimum number of reserved descriptors. LevelDB opens a few files at a time in each of four threads. */
 const SPARE_MIN = 32;
 const SPARE_MAX = 256;
+/** A descriptor is a signed number of 32 bits. */
+const DESCRIPTORS_MAX = 2 ** 31 - 1;
 
 export interface DescriptorLimits {
   /** `ulimit -n`; Infinity where the system does not tell. */
@@ -41,7 +43,7 @@ export function descriptorLimits(total: number): DescriptorLimits {
  */
 export function parseDescriptorsMax(text: string): number {
   const [, limit] = /^Max open files\s+(\d+)/m.exec(text) ?? [];
-  return limit === undefined ? Infinity : Number(limit);
+  return Number(limit) > 0 ? Math.min(Number(limit), DESCRIPTORS_MAX) : Infinity;
 }
 
 let ofProcess: DescriptorLimits | null = null;

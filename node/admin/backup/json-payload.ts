@@ -1,6 +1,8 @@
 /** Refuses the frames of a backup that would exhaust the memory of the node, and parses those that are JSON. */
+
 import { BadBackup, FrameKind } from '../../../proto/backup/frames.ts';
 import { totalMemoryBytes } from '../../alarms/total-memory.ts';
+import { memoryUsage } from '../../base/memory-usage.ts';
 import { Slices } from '../../base/slices.ts';
 import { checkHeap, HEAP_PER_BYTE } from '../definitions/heap-guard.ts';
 
@@ -21,10 +23,7 @@ const [QUOTE, BACKSLASH, COMMA, LIST, OBJECT, LIST_END, OBJECT_END] = Buffer.fro
 export function checkAnnounced(kind: number, payloadBytes: number, totalBytes = totalMemoryBytes): void {
   if (JSON_KINDS.includes(kind)) checkHeap(payloadBytes * HEAP_PER_BYTE);
   if (payloadBytes <= USUAL_FRAME_BYTES) return;
-  const [neededBytes, freeBytes] = [
-    payloadBytes * MEMORY_PER_BYTE,
-    Math.max(0, totalBytes() - process.memoryUsage.rss()),
-  ];
+  const [neededBytes, freeBytes] = [payloadBytes * MEMORY_PER_BYTE, Math.max(0, totalBytes() - memoryUsage().rss)];
   if (neededBytes <= freeBytes) return;
   const [needed, free] = [Math.ceil(neededBytes / MIB), Math.floor(freeBytes / MIB)];
   throw new BadBackup(`has a frame that needs ${needed} MiB of memory, and this node has ${free} MiB left`);

@@ -4,9 +4,11 @@
  *
  * Warren has no Erlang VM. `docs/reference/statistics.md` says what the figures of the VM stand for.
  */
+
 import { availableParallelism } from 'node:os';
 import { PerformanceObserver, performance } from 'node:perf_hooks';
 import { getHeapCodeStatistics } from 'node:v8';
+import { memoryUsage } from '../../base/memory-usage.ts';
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
 import type { Churn } from '../../broker/sessions/churn.ts';
 import type { NodeStatus } from '../node-status.ts';
@@ -94,7 +96,7 @@ export class NodeFigures implements AnsweringFigures {
   }
 
   memory(): MemoryBreakdown {
-    const { rss, heapTotal, heapUsed, external, arrayBuffers } = process.memoryUsage();
+    const { rss, heapTotal, heapUsed, external, arrayBuffers } = memoryUsage();
     const { code_and_metadata_size: compiled, bytecode_and_metadata_size: bytecode } = getHeapCodeStatistics();
     const code = Math.min(heapUsed, compiled + bytecode);
     const statistics = Math.min(arrayBuffers, this.parts.sampleBytes());

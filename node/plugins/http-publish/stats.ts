@@ -1,7 +1,9 @@
 /** The counters of HTTP publishing on this node, and the answer to `GET /stats` with the names of statelessd. */
+
 import { hostname } from 'node:os';
 import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import { dropOldest } from '../../access/drop-oldest.ts';
+import { memoryUsage } from '../../base/memory-usage.ts';
 
 /**
  * Maximum number of accounts, because tokens can have any number of user names. At the limit, the account with the
@@ -53,7 +55,7 @@ export class Stats {
       port,
       timestamp: Math.floor(wallMs / 1000),
       cpu_time: (cpu.user + cpu.system) / 1e6,
-      memory_usage: process.memoryUsage.rss(),
+      memory_usage: memoryUsage().rss,
       requests: Object.fromEntries([
         ...[...this.methods].map(([method, count]) => [`method.${method}`, count]),
         ...[...this.statuses].map(([status, count]) => [`response.${status}`, count]),

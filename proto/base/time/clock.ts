@@ -32,12 +32,15 @@ export interface MessageTime {
   nowMs(): number;
 }
 
+/** The end of the year 9999, which every date type can show. */
+export const WALL_MS_MAX = 253_402_300_799_000;
+
 export class SystemClock implements Clock {
   monotonicMs(): number {
     return performance.now();
   }
 
   wallMs(): number {
-    return Date.now();
+    return Math.min(Math.max(0, Date.now()), WALL_MS_MAX);
   }
 }
