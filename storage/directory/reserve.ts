@@ -9,8 +9,10 @@
  * A file that is too short shows the next start that the disk was full. The simulator has a smaller reserve, and replaces
  * the file and the timer.
  */
+import { randomBytes } from 'node:crypto';
 import { constants, open, rm, stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { isNoSpace } from '../database/key-value.ts';
 import { freeSpace } from './free-space.ts';
 
@@ -28,7 +30,7 @@ const START_BYTES = 24 * MIB;
  */
 const LENT_SHARE = 1 / 8;
 /** The reserve is written and synced in pieces of this size, so that it delays other syncs only briefly. */
-const ZEROS = Buffer.alloc(2 * MIB);
+const PIECE_BYTES = 2 * MIB;
 export const LOOK_EVERY_MS = 1000;
 
 export class Reserve {
@@ -81,6 +83,7 @@ export class Reserve {
    */
   async prepareStart(): Promise<boolean> {
     if ((await this.freeBytes()) < START_BYTES) await this.shrink((size) => Math.max(this.nextStep(size), LAST_BYTES));
+    if ((await this.hasSpaceFrom(0)) && (await this.hasZeros())) await rm(this.file); // it is written again
     const size = await this.size();
     this.isReleased = size !== null && size < this.bytes && !(await this.hasSpaceFrom(size));
     return this.isReleased;
@@ -160,13 +163,14 @@ export class Reserve {
     return truncate(this.file, bytes).catch(() => rm(this.file));
   }
 
-  /** Appends zeros, because a sparse file would reserve nothing. */
+  /** Appends random bytes. A sparse file would reserve nothing, and neither would one that the file system can compress. */
   protected async grow(from: number, to: number, releases: number): Promise<void> {
     // Windows cannot truncate a file that is open for appending.
     const handle = await open(this.file, constants.O_WRONLY | constants.O_CREAT, 0o600);
     try {
       for (let size = from; size < to && releases === this.releases;) {
-        size += (await handle.write(ZEROS, 0, Math.min(ZEROS.length, to - size), size)).bytesWritten;
+        const piece = await promisify(randomBytes)(Math.min(PIECE_BYTES, to - size));
+        size += (await handle.write(piece, { position: size })).bytesWritten;
         await handle.datasync();
       }
     } catch {
@@ -174,6 +178,13 @@ export class Reserve {
     } finally {
       await handle.close();
     }
+  }
+
+  /** Up to format 21, the file consisted of zeros. */
+  private async hasZeros(): Promise<boolean> {
+    await using handle = await open(this.file).catch(() => null); // expected: it does not exist
+    const head = await handle?.read({ buffer: Buffer.alloc(PAGE_BYTES, 1) });
+    return head?.buffer.every((byte) => byte === 0) === true;
   }
 
   private async hasSpaceFrom(size: number): Promise<boolean> {

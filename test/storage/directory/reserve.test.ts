@@ -1,8 +1,9 @@
 /** Who gets which part of the reserve, and when it is restored. The file is real, and the free space is simulated. */
 import assert from 'node:assert/strict';
-import { rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { zstdCompressSync } from 'node:zlib';
 import { Reserve } from '../../../storage/directory/reserve.ts';
 import { DiskSpaceWatch } from '../../../storage/directory/space-watch.ts';
 import { noSpaceError } from '../../support/storage/sim-database.ts';
@@ -39,6 +40,19 @@ test('the reserve is written when 48 MiB would remain, uses real space, and is r
   await reserve.look();
   assert.deepEqual([held(), told], [64, 1]);
   assert.ok(statSync(file).blocks * 512 >= 64 * MIB);
+});
+
+test('the reserve cannot be compressed, and one of zeros is replaced at a start that has room for that', async (t) => {
+  const { reserve, file, held, setFree } = diskWith(t, 64, 111);
+  await reserve.prepareStart();
+  assert.equal(held(), 64);
+  setFree(112);
+  assert.equal(await reserve.prepareStart(), false);
+  reserve.whenRestored(() => {});
+  await reserve.look();
+  assert.ok(zstdCompressSync(readFileSync(file)).length >= 64 * MIB);
+  await reserve.prepareStart();
+  assert.equal(held(), 64);
 });
 
 for (const [name, { freed, needed, isTaken }, expected] of [
