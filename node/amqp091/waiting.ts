@@ -3,6 +3,7 @@
  * promise) or from a queue's leader (`LeaderAsker`). Meanwhile, it buffers a limited amount of incoming
  * frames.
  */
+import { ownBytes } from '../../proto/base/bytes/copy-bytes.ts';
 import { type Flushable, TurnStage } from '../../proto/base/time/turn-queue.ts';
 
 /** Bytes of frames that one waiting channel keeps. Above this, the whole connection is paused, until `LONG_WAIT_MS`. */
@@ -78,7 +79,7 @@ export class KeptFrame {
 /** Keeps a frame. It is copied if it would otherwise keep a much larger chunk alive. */
 export function keptRange(kind: KeptKind, methodId: number, bytes: Buffer, start: number, end: number): KeptFrame {
   if (end - start >= bytes.length / 4) return new KeptFrame(kind, methodId, bytes, start, end);
-  return new KeptFrame(kind, methodId, Buffer.from(bytes.subarray(start, end)), 0, end - start);
+  return new KeptFrame(kind, methodId, ownBytes(bytes, start, end), 0, end - start);
 }
 
 /** Keeps a whole publish, whose bytes are [argsStart, bodyEnd + 1). It is copied by the same rule as a frame. */
@@ -93,7 +94,7 @@ export function keptPublish(
 ): KeptFrame {
   const end = bodyEnd + 1;
   const isCopied = end - argsStart < bytes.length / 4;
-  const kept = isCopied ? Buffer.from(bytes.subarray(argsStart, end)) : bytes;
+  const kept = isCopied ? ownBytes(bytes, argsStart, end) : bytes;
   const from = isCopied ? argsStart : 0;
   return new KeptFrame(
     'publish',

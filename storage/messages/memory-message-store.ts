@@ -99,6 +99,7 @@ class MemoryLane {
   private gaps = 0;
 
   add(item: QueuedMessage, message: Message): void {
+    message.own();
     const index = this.indexOf(item.position);
     const kept = { item, message, isLive: true };
     if (index === this.kept.length) this.kept.push(kept);

@@ -5,6 +5,7 @@
  *
  *   k | queue | publisher    [version u8][crc32 u32] sequence position, as varints
  */
+import { ownBytes } from '../../proto/base/bytes/copy-bytes.ts';
 import { LastSequences } from '../../proto/entry/last-sequences.ts';
 import { KEYED_ID_MIN } from '../../proto/entry/message.ts';
 import { type QueuedMessage, StoreState } from '../../proto/entry/queued-message.ts';
@@ -40,7 +41,7 @@ export class StoredSequences {
   private pending: Row[] = [];
 
   constructor(queueId: number) {
-    this.head = persistentHead(Prefix.sequences, queueId);
+    this.head = ownBytes(persistentHead(Prefix.sequences, queueId));
   }
 
   add(item: QueuedMessage): void {

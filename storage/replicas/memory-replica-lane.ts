@@ -5,6 +5,7 @@
  * its places are empty. So it costs the same to settle messages at the ends and in the middle.
  */
 
+import { ownBytes } from '../../proto/base/bytes/copy-bytes.ts';
 import { indexOfPosition } from '../../proto/base/collections/binary-search.ts';
 import { PositionSet } from '../../proto/base/collections/position-set.ts';
 import { RecordReader } from '../../proto/entry/entry-codec.ts';
@@ -133,6 +134,5 @@ export class MemoryReplicaLane {
 
 /** Copies `entry` if it is a small part of a large buffer, which would otherwise stay in memory. */
 function owned(entry: Buffer): Buffer {
-  const { byteLength } = entry.buffer;
-  return byteLength <= Buffer.poolSize || entry.length * 2 >= byteLength ? entry : Buffer.from(entry);
+  return entry.length * 2 >= entry.buffer.byteLength ? entry : ownBytes(entry);
 }

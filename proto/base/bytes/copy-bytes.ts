@@ -13,10 +13,13 @@ export function copyBytes(into: Buffer, at: number, from: Buffer, start: number,
   return at + count;
 }
 
-/** Returns a copy of a short range that shares its memory with no other buffer, for bytes that are kept for long. */
+/**
+ * Returns a copy that shares its memory with no other buffer, for bytes that are kept for long. A small result of
+ * `Buffer.from`, `concat` or `allocUnsafe` would keep a block of Node's pool, which has 64 KiB.
+ */
 export function ownBytes(from: Buffer, start = 0, end = from.length): Buffer {
   const own = Buffer.alloc(end - start);
-  for (let i = start; i < end; i++) own[i - start] = from[i]!;
+  copyBytes(own, 0, from, start, end);
   return own;
 }
 

@@ -4,6 +4,7 @@
  * An integer is the same key as its decimal digits, because clients choose different types for one value. A missing or
  * empty value is no key. Other protocols put a correlation id that does not fit the property into a header.
  */
+
 import { isUtf8 } from 'node:buffer';
 import { hash } from 'node:crypto';
 import { exactKeyOf } from '../../../../proto/amqp10/from-properties.ts';
@@ -12,6 +13,7 @@ import { findHeader } from '../../../../proto/amqp091/header-walk.ts';
 import { plainValue } from '../../../../proto/amqp091/plain-table.ts';
 import { headersOf } from '../../../../proto/amqp091/properties.ts';
 import { endOfValue, flagOf, PropertyPlace, readFlags } from '../../../../proto/amqp091/property-layout.ts';
+import { ownBytes } from '../../../../proto/base/bytes/copy-bytes.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import type { GroupSettings } from '../settings/work-settings.ts';
 
@@ -40,7 +42,7 @@ export class GroupKey {
   /** @param seed a random number, so that a publisher cannot choose keys that collide */
   constructor(settings: KeySettings, seed: number) {
     this.settings = settings;
-    this.header = Buffer.from(settings.header ?? CORRELATION_HEADER);
+    this.header = ownBytes(Buffer.from(settings.header ?? CORRELATION_HEADER));
     this.seed = seed;
   }
 

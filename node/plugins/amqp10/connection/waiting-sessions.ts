@@ -6,7 +6,9 @@
  * are copied. They are executed in their order when the request is complete. Without room for more copies, the parser
  * stops again.
  */
+
 import { ValueReader } from '../../../../proto/amqp10/value-reader.ts';
+import { ownBytes } from '../../../../proto/base/bytes/copy-bytes.ts';
 import { RingQueue } from '../../../../proto/base/collections/ring-queue.ts';
 import { delay } from '../../../base/timers.ts';
 import { LONG_WAIT_BYTES_MAX, LONG_WAIT_MS } from '../../../network/input/input-limits.ts';
@@ -60,7 +62,7 @@ export class WaitingSessions {
   keep(channel: number, { bytes, at, end }: ValueReader): boolean {
     const waiting = this.byChannel.get(channel);
     if (waiting === undefined) return false;
-    waiting.frames.push(Buffer.from(bytes.subarray(at, end)));
+    waiting.frames.push(ownBytes(bytes, at, end));
     this.count(FRAME_OVERHEAD_BYTES + end - at);
     if (this.bytes > LONG_WAIT_BYTES_MAX || !this.client.connection.input.memory.hasSpareRoom) {
       this.client.connection.input.pause('kept', `session ${channel} waits for an answer`);
