@@ -47,7 +47,7 @@ test('the parameter is checked when it is set and imported, and is exported', as
 
 test('each protocol shows the returns and the failures as the behaviour asks', async (t) => {
   for (const [value, first, third] of [
-    ['3.13', '0/-', '2/-'],
+    ['3.13', '-/-', '2/-'],
     ['4.0', '-/-', '2/-'],
     ['4.3', '-/-', '1/2'],
   ] as const) {

@@ -130,7 +130,7 @@ class GetQuestion implements ChannelQuestion {
     });
     const { outbox, frameMax } = host;
     const content = withJoinedData(message);
-    if (queue.definition.type === 'quorum' || got.deliveryCount > 0) {
+    if (got.deliveryCount > 0) {
       const { deliveryCount, failedCount } = got;
       writeCountedMessage(outbox, channel.number, frameMax, content, behaviourOf(queue), deliveryCount, failedCount);
     } else {

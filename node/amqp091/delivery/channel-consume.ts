@@ -172,7 +172,7 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner, Slots {
     const template = consumer.templates.templateFor(message.address);
     const { outbox, frameMax } = host;
     const content = withJoinedData(message);
-    if (consumer.showsDeliveryCount || deliveryCount > 0) {
+    if (deliveryCount > 0) {
       writeDeliverMethod(outbox, template, tag, isRedelivered);
       writeCountedMessage(outbox, number, frameMax, content, behaviourOf(consumer.queue), deliveryCount, failedCount);
     } else {

@@ -44,8 +44,6 @@ export class Consumer extends QueueSubscription implements Holding {
   readonly isAutoAck: boolean;
   readonly isLimited: boolean;
   readonly templates: DeliverTemplates;
-  /** True if first deliveries have the header x-delivery-count too. */
-  readonly showsDeliveryCount: boolean;
   unsettledCount = 0;
   /** Counted without a share too, because the channel can get a global prefetch at any time. */
   arrivedCount = 0;
@@ -57,7 +55,6 @@ export class Consumer extends QueueSubscription implements Holding {
     this.consumerTag = request.consumerTag;
     this.isAutoAck = request.isAutoAck;
     this.isLimited = !request.isAutoAck;
-    this.showsDeliveryCount = queue.definition.type === 'quorum';
     this.templates = new DeliverTemplates(session.caches, owner.number, request.consumerTag);
   }
 

@@ -70,14 +70,10 @@ export function writeCountedMessage(
   channel: number,
   frameMax: number,
   message: Message,
-  { countsOnlyFailures, showsZeroCount }: Behaviour,
+  { countsOnlyFailures }: Behaviour,
   deliveryCount: number,
   failedCount: number,
 ): void {
-  if (deliveryCount === 0 && !showsZeroCount) {
-    writeMessage(outbox, channel, frameMax, message);
-    return;
-  }
   const { bytes, propertiesStart, propertiesEnd, bodyBytes } = message;
   const name = countsOnlyFailures ? 'x-acquired-count' : 'x-delivery-count';
   let properties = withDeliveryCount(bytes, propertiesStart, propertiesEnd, deliveryCount, name);

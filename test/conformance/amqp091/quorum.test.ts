@@ -11,24 +11,22 @@ const broker = await startBroker();
 after(() => broker.stop());
 
 describe('quorum queues', { concurrency: true }, () => {
-  test('[137] a message from basic.get contains its delivery count; RabbitMQ adds it only after the first requeue', async (t) => {
+  test('[137] a message from basic.get contains its delivery count after the first requeue', async (t) => {
     const { channel, queue } = await quorumQueue(t);
     await channel.publishConfirmed(1, { routingKey: queue, body: 'a' });
-    const first = broker.expected<unknown>({ rabbit: undefined, warren: 0 });
     for (const count of [0, 1, 2, 3]) {
       const message = await channel.mustGet(queue);
-      assert.equal(message.properties.headers['x-delivery-count'], count || first);
+      assert.equal(message.properties.headers['x-delivery-count'], count || undefined);
       assert.equal(message.flag('redelivered'), count > 0);
       channel.nack(message.deliveryTag, { requeue: true });
     }
   });
 
-  test('[137] a delivery contains its delivery count; RabbitMQ adds it only after the first requeue', async (t) => {
+  test('[137] a delivery contains its delivery count after the first requeue', async (t) => {
     const { channel, queue } = await quorumQueue(t);
     await channel.publishConfirmed(1, { routingKey: queue, body: 'a' });
     await channel.consume(queue);
-    const first = broker.expected<unknown>({ rabbit: undefined, warren: 0 });
-    for (const count of [first, 1, 2, 3]) {
+    for (const count of [undefined, 1, 2, 3]) {
       const delivery = await channel.nextDelivery();
       assert.equal(delivery.properties.headers['x-delivery-count'], count);
       channel.nack(delivery.deliveryTag, { requeue: true });

@@ -16,8 +16,6 @@ export interface Behaviour {
   readonly defaultDeliveryLimit: number | null;
   /** Only failures count against the delivery limit and in x-delivery-count. x-acquired-count shows all returns. */
   readonly countsOnlyFailures: boolean;
-  /** A first delivery in AMQP 0-9-1 has an x-delivery-count of 0. */
-  readonly showsZeroCount: boolean;
   /** A message returns to its position even if the queue has no delivery limit. */
   readonly returnsInPlace: boolean;
   /** weighted: two messages with a high priority are delivered for each normal one. */
@@ -31,7 +29,6 @@ export interface Behaviour {
 const SINCE_4_3: Behaviour = {
   defaultDeliveryLimit: 20,
   countsOnlyFailures: true,
-  showsZeroCount: false,
   returnsInPlace: true,
   priorities: 'strict',
   replacesActive: true,
@@ -42,7 +39,6 @@ const BEHAVIOURS: Readonly<Record<BehaviourName, Behaviour>> = {
   '3.13': {
     defaultDeliveryLimit: null,
     countsOnlyFailures: false,
-    showsZeroCount: true,
     returnsInPlace: false,
     priorities: 'none',
     replacesActive: false,
@@ -51,7 +47,6 @@ const BEHAVIOURS: Readonly<Record<BehaviourName, Behaviour>> = {
   '4.0': {
     defaultDeliveryLimit: 20,
     countsOnlyFailures: false,
-    showsZeroCount: false,
     returnsInPlace: false,
     priorities: 'weighted',
     replacesActive: true,
