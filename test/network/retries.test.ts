@@ -115,6 +115,8 @@ test('x-opt-delivery-time sets the due time, and must be a time', async () => {
     ['classic', 'disabled', typed('timestamp', timeMs), 5],
     ['quorum', 'disabled', typed('long', timeMs), 5],
     ['quorum', 'all', typed('ulong', timeMs), 5],
+    ['quorum', 'all', typed('double', Number(timeMs) + 0.5), 5],
+    ['quorum', 'all', typed('string', String(timeMs)), 5],
     ['quorum', 'all', typed('long', -1n), 0],
   ] as const) {
     const queue = await queueWith(type, retryType);
@@ -122,7 +124,7 @@ test('x-opt-delivery-time sets the due time, and must be a time', async () => {
     await isDueIn(hours, queue);
   }
   const peer = await at(typed('string', 'soon'))(await queueWith('quorum', 'all'));
-  assert.match(await peer.error('end'), /^amqp:invalid-field: x-opt-delivery-time has the type string, expected Unix/);
+  assert.match(await peer.error('end'), /^amqp:invalid-field: x-opt-delivery-time is no time: expected Unix/);
 });
 
 test('a classic queue with retries shows the count to a consumer, and dead-letters at its limit', async () => {

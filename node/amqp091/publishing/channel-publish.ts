@@ -71,9 +71,10 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, HolderOwner
   private ifDuplicate: number = IfDuplicate.drop;
 
   constructor(channel: Channel) {
-    const { session } = channel.host;
+    const { session, settings } = channel.host;
+    const { user, tags } = session.identity;
     this.channel = channel;
-    this.validator = new MessageValidator(session.identity.user, session.identity.tags, session.stamp);
+    this.validator = new MessageValidator(user, tags, session.stamp, settings.isForMovers ? 'forwarded' : 'client');
     this.publisher = session.createPublisher(this, channel.number);
     this.publisher.setKind('unconfirmed');
     this.routes = new RouteCache(session.caches);

@@ -5,6 +5,7 @@
  *   user_id                        -> must be the connection's user behaviour 103
  *   expiration                     -> a number of milliseconds      behaviour 102
  *   CC and BCC                     -> further routing keys          behaviour 104
+ *   x-opt-delivery-time            -> must be a time
  *
  * Hot path: most messages need no change, and then nothing is decoded or copied. Each channel has its own
  * instance.
@@ -18,6 +19,9 @@ import { joinContent, Message, NO_KEYS } from '../../../proto/entry/message.ts';
 import { preconditionFailed, Refusal } from '../base/refusal.ts';
 import type { MessageStamp } from '../front-end/message-stamp.ts';
 import { REPLY_NAME } from '../front-end/reply-to.ts';
+import { hasInvalidTime, INVALID_TIME_TEXT } from '../queue/schedule/delivery-time.ts';
+
+type Origin = 'client' | 'forwarded';
 
 const PERSISTENT = 2;
 /** Describes the message that is being admitted. */
@@ -29,9 +33,14 @@ export class MessageValidator {
   private readonly user: string;
   private readonly isImpersonator: boolean;
   private readonly stamp: MessageStamp | null;
+  private readonly origin: Origin;
 
-  /** @param stamp null: no headers are added */
-  constructor(user: string, tags: readonly string[], stamp: MessageStamp | null = null) {
+  /**
+   * @param stamp null: no headers are added
+   * @param origin a `forwarded` message was accepted elsewhere. It may have any delivery time, or it would stop its link
+   */
+  constructor(user: string, tags: readonly string[], stamp: MessageStamp | null = null, origin: Origin = 'client') {
+    this.origin = origin;
     this.user = user;
     this.stamp = stamp;
     this.isImpersonator = tags.includes('impersonator');
@@ -87,6 +96,8 @@ export class MessageValidator {
       bodyBytes,
       isFramed,
     );
+    if (scan.headersStart >= 0 && this.origin === 'client' && hasInvalidTime(message))
+      return preconditionFailed(INVALID_TIME_TEXT);
     if (!asksForReply && !scan.hasBcc) return message;
     const visible = scan.hasBcc && { headers: headers!.filter(([name]) => name !== 'BCC') };
     const changes = { ...visible, ...(asksForReply && { replyTo: this.replyAddress }) };

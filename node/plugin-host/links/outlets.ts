@@ -239,7 +239,7 @@ export class QueueOutlet<Item extends Outgoing> implements Outlet<Item> {
   private readonly queue: string;
   private readonly user: OutletUser<Item>;
   private readonly writer: TaskWriter;
-  private readonly validator = new MessageValidator('rmq-internal', ['impersonator']);
+  private readonly validator = new MessageValidator('rmq-internal', ['impersonator'], null, 'forwarded');
   private readonly ifDuplicate: number;
   private address = new Address('', '');
 

@@ -26,7 +26,7 @@ export class ExchangeRun extends TaskRun implements api.ExchangeTask {
   private readonly live: Exchange;
   private readonly publisher = new TaskWriter(this);
   private readonly forwarder = new TaskWriter(this, 'forwarder');
-  private readonly validator = new MessageValidator('rmq-internal', []);
+  private readonly validator = new MessageValidator('rmq-internal', [], null, 'forwarded');
   private readonly inlets = new Map<string, Inlet>();
   private readonly queues = new Map<string, TaskQueue>();
   private readonly bindingListeners: (() => unknown)[] = [];

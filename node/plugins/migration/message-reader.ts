@@ -39,7 +39,7 @@ interface Delivered {
 
 /** Yields the messages from an offset on, or with -1 all. */
 export async function* readMessages(old: api.Broker, queue: string, from: number): AsyncGenerator<Run> {
-  const validator = new MessageValidator('rmq-internal', ['impersonator']);
+  const validator = new MessageValidator('rmq-internal', ['impersonator'], null, 'forwarded');
   const isCounted = from >= 0 || (await old.call('queue.declare', { queue, passive: true })).messageCount > 0;
   for (let prefetch = PREFETCH_FIRST; ;) {
     const { messages, bytes, isAll } = await read(old, queue, from, prefetch, isCounted ? SILENT_STEPS : EMPTY_STEPS);

@@ -75,7 +75,7 @@ class Jobs extends Scene {
   }
 }
 
-test('only a future integer or timestamp delays a message, and only with the feature', () => {
+test('only a future time delays a message, and only with the feature', () => {
   const timeMs = new Jobs().clock.wallMs() + 5000;
   const cases: readonly [FieldValue, boolean][] = [
     [{ t: 'l', v: timeMs }, true],
@@ -84,8 +84,12 @@ test('only a future integer or timestamp delays a message, and only with the fea
     [{ t: 'l', v: timeMs - 5000 }, false],
     [{ t: 'l', v: -timeMs }, false],
     [{ t: 'I', v: 5000 }, false],
-    [{ t: 'd', v: timeMs }, false],
-    [{ t: 'S', v: String(timeMs) }, false],
+    [{ t: 'd', v: timeMs - 0.25 }, true],
+    [{ t: 'd', v: 1e300 }, true],
+    [{ t: 'S', v: String(timeMs) }, true],
+    [{ t: 'S', v: `${timeMs - 1}.75` }, true],
+    [{ t: 'S', v: timeMs.toExponential().toUpperCase().replace('+', '') }, true],
+    [{ t: 'x', v: String(timeMs) }, true],
     [{ t: 'V' }, false],
   ];
   for (const [value, isDelayed] of cases) {

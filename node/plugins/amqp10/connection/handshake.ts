@@ -149,7 +149,7 @@ export class Handshake {
       maxFrameSize: frameBytesMax,
       channelMax: settings.sessionsMax - 1,
       idleTimeOut: node.settings.heartbeatSeconds * 500, // half of the real limit, as 2.4.5 recommends
-      offeredCapabilities: ['LINK_PAIR_V1_0', 'ANONYMOUS-RELAY'],
+      offeredCapabilities: ['LINK_PAIR_V1_0', 'ANONYMOUS-RELAY', 'DELAYED_DELIVERY'],
       properties: pairsOf('symbol', {
         // RabbitMQ's clients refuse a broker without the first three.
         product: typed('string', 'RabbitMQ'),

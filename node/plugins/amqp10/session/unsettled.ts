@@ -6,6 +6,7 @@
  *
  * Source: AMQP 1.0, 2.7.6 and 3.4.
  */
+
 import { checkAnnotations } from '../../../../proto/amqp10/annotate.ts';
 import { fieldsOf } from '../../../../proto/amqp10/composites.ts';
 import type { Disposition } from '../../../../proto/amqp10/delivery-frames.ts';
@@ -17,6 +18,7 @@ import { Descriptor, typed, type Value } from '../../../../proto/amqp10/values.t
 import { DELIVERY_TIME_HEADER } from '../../../../proto/entry/message.ts';
 import { delay } from '../../../base/timers.ts';
 import { SettleOutcome } from '../../../broker/queue/queue.ts';
+import { INVALID_TIME_TEXT, timeOfText } from '../../../broker/queue/schedule/delivery-time.ts';
 import {
   DeliveryTags,
   SETTLES_PER_TURN_MAX,
@@ -27,7 +29,7 @@ import type { LinkSubscription } from '../links/consuming-link.ts';
 import type { Amqp10Session } from './session.ts';
 
 /** The annotation of `modified` that delays a message. Clients send a timestamp or their language's default number. */
-const TIME_TYPES = ['timestamp', 'long', 'ulong', 'int', 'uint'];
+const TIME_TYPES = ['timestamp', 'long', 'ulong', 'int', 'uint', 'double', 'string'];
 
 type Outcome = SettleOutcome | Parameters<LinkSubscription['modify']>[2];
 
@@ -151,10 +153,7 @@ function outcomeOf(state: number, modified: Value): Outcome {
 
 /** Returns a time from 1 to 2^47, which frames and logs can hold. @throws Amqp10Error */
 function deliveryTimeOf(value: Value): number {
-  const type = value?.type ?? 'null';
-  if (TIME_TYPES.includes(type)) return Math.min(Math.max(1, Number(value!.value)), 2 ** 47);
-  throw new Amqp10Error(
-    'invalid-field',
-    `${DELIVERY_TIME_HEADER} has the type ${type}, expected Unix time in milliseconds`,
-  );
+  const timeMs = TIME_TYPES.includes(value?.type ?? 'null') ? timeOfText(String(value!.value)) : Number.NaN;
+  if (Number.isNaN(timeMs)) throw new Amqp10Error('invalid-field', INVALID_TIME_TEXT);
+  return Math.min(Math.max(1, Math.ceil(timeMs)), 2 ** 47);
 }

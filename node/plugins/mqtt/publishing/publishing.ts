@@ -7,6 +7,7 @@
  *
  * A message with the retain flag also waits until it is stored as the retained message of its topic.
  */
+
 import { LazySet } from '../../../../proto/base/collections/lazy-map.ts';
 import { RingQueue } from '../../../../proto/base/collections/ring-queue.ts';
 import { type Flushable, TurnStage } from '../../../../proto/base/time/turn-queue.ts';
@@ -17,6 +18,7 @@ import type { PeerBlock } from '../../../broker/alarms/peer-alarms.ts';
 import { Refusal } from '../../../broker/base/refusal.ts';
 import type { ChannelCounters } from '../../../broker/front-end/front-end.ts';
 import { type Publisher, type PublisherSink, PublishResult, type Route } from '../../../broker/front-end/session.ts';
+import { hasInvalidTime, INVALID_TIME_TEXT } from '../../../broker/queue/schedule/delivery-time.ts';
 import { CHANNEL_NUMBER } from '../../../network/connection-status.ts';
 import { unlessRefused } from '../../../network/input/unfinished-body.ts';
 import type { MqttClient } from '../connection/client.ts';
@@ -91,6 +93,7 @@ export class Publishing implements PublisherSink, RetainSink, ExactlyOncePublish
       messageOfPublish(route.address, view, exactTopic, origin, nowMs, wallMs),
       client.broker.stamp,
     );
+    checkTime(message);
     this.counters.publish++;
     if (qos > 0) this.countIncomplete(qos, packetId);
     if (qos === 2) {
@@ -126,7 +129,7 @@ export class Publishing implements PublisherSink, RetainSink, ExactlyOncePublish
   checkWill(will: Will): void {
     this.checkSize(will.payload.length);
     const { route, exactTopic } = this.routes.ofTopic(will.topic);
-    messageOf(route.address, will, exactTopic, null, 0); // checks the size of the properties
+    checkTime(messageOf(route.address, will, exactTopic, null, 0)); // also checks the size of the properties
   }
 
   close(): void {
@@ -264,4 +267,8 @@ export class Publishing implements PublisherSink, RetainSink, ExactlyOncePublish
     const text = `payload of ${payloadBytes} bytes, expected at most ${maxMessageBytes} (max_message_size)`;
     throw new MqttError(ReasonCode.packetTooLarge, text);
   }
+}
+
+function checkTime(message: Message): void {
+  if (hasInvalidTime(message)) throw new MqttError(ReasonCode.implementationSpecificError, INVALID_TIME_TEXT);
 }
