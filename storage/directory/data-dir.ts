@@ -130,6 +130,7 @@ export async function openDataDir(path: string, options: DataDirOptions): Promis
   };
   try {
     const backgroundThread = await findBackgroundThread(lock); // the lock database is the first and the smallest
+    await reserve.removeZeros();
     const isFull = await reserve.prepareStart();
     return { ...(await reserve.lendTo(attempt)), backgroundThread, isFull };
   } catch (error) {

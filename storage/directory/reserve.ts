@@ -83,10 +83,16 @@ export class Reserve {
    */
   async prepareStart(): Promise<boolean> {
     if ((await this.freeBytes()) < START_BYTES) await this.shrink((size) => Math.max(this.nextStep(size), LAST_BYTES));
-    if ((await this.hasSpaceFrom(0)) && (await this.hasZeros())) await rm(this.file); // it is written again
     const size = await this.size();
     this.isReleased = size !== null && size < this.bytes && !(await this.hasSpaceFrom(size));
     return this.isReleased;
+  }
+
+  /** Removes a file of zeros, as up to format 21, if there is space to write a new one. Call it before `prepareStart`. */
+  async removeZeros(): Promise<void> {
+    const handle = await open(this.file).catch(() => null); // expected: it does not exist
+    const head = await handle?.read({ buffer: Buffer.alloc(PAGE_BYTES, 1) }).finally(() => handle.close());
+    if (head?.buffer.every((byte) => byte === 0) && (await this.hasSpaceFrom(0))) await rm(this.file);
   }
 
   /** Returns whether messages may be written, and counts them. They must leave the space of a released reserve free. */
@@ -178,13 +184,6 @@ export class Reserve {
     } finally {
       await handle.close();
     }
-  }
-
-  /** Up to format 21, the file consisted of zeros. */
-  private async hasZeros(): Promise<boolean> {
-    await using handle = await open(this.file).catch(() => null); // expected: it does not exist
-    const head = await handle?.read({ buffer: Buffer.alloc(PAGE_BYTES, 1) });
-    return head?.buffer.every((byte) => byte === 0) === true;
   }
 
   private async hasSpaceFrom(size: number): Promise<boolean> {

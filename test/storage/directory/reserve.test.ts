@@ -44,14 +44,15 @@ test('the reserve is written when 48 MiB would remain, uses real space, and is r
 
 test('the reserve cannot be compressed, and one of zeros is replaced at a start that has room for that', async (t) => {
   const { reserve, file, held, setFree } = diskWith(t, 64, 111);
-  await reserve.prepareStart();
+  await reserve.removeZeros();
   assert.equal(held(), 64);
   setFree(112);
+  await reserve.removeZeros();
   assert.equal(await reserve.prepareStart(), false);
   reserve.whenRestored(() => {});
   await reserve.look();
   assert.ok(zstdCompressSync(readFileSync(file)).length >= 64 * MIB);
-  await reserve.prepareStart();
+  await reserve.removeZeros();
   assert.equal(held(), 64);
 });
 
