@@ -138,6 +138,12 @@ export class InternalPermissions implements MetadataListener, Cache {
     return this.topicVerdict({ user, vhost, exchange, kind, routingKey, clientId, topic }, true);
   }
 
+  /** See `BindingRights`. */
+  allowsBinding(binding: BindingDefinition, clientId: string | null, topic: string | null): boolean {
+    const { user, vhost, source: exchange, routingKey } = binding;
+    return this.topicVerdict({ user, vhost, exchange, kind: 'read', routingKey, clientId, topic }, false);
+  }
+
   /** See `TopicRights`. The router cannot wait for another turn. */
   splitsLevel(
     { user, vhost, source: exchange, routingKey }: BindingDefinition,
