@@ -126,6 +126,7 @@ export const BINDING = recordOf<rows.BindingDefinition>({
   routingKey: text,
   arguments: table,
   user: text,
+  isExternal: unchecked(),
   order: unchecked(),
 });
 

@@ -182,7 +182,10 @@ export interface BindingDefinition {
   readonly destination: string;
   readonly routingKey: string;
   readonly arguments: FieldTable;
+  /** The last user who has bound it. A topic permission of this user can suspend the binding. */
   readonly user: string;
+  /** True if a token or a login server gave that user its rights. Absent also if an earlier release stored the binding. */
+  readonly isExternal?: boolean;
   /** Greater for a later binding. `apply` sets it if the type of the source needs it (`binding-order.ts`). */
   readonly order?: number;
 }

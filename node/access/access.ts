@@ -89,8 +89,8 @@ export interface Rights {
   ): boolean;
   /** Present if another server decides. It does not announce a change, so the rights of consumers are asked for again. */
   readonly guards?: ReadGuards | undefined;
-  /** Present for internal permissions. It is the same in all logins of a user, until the permissions change. */
-  readonly readingId?: object | undefined;
+  /** True if a token or a login server decides. These rights are unknown while their client is away. */
+  readonly isExternal?: boolean | undefined;
   /** True if the latest check has denied its permission only because a backend did not answer. */
   readonly isUnanswered?: boolean;
   /** The time at which all permissions expire, in Unix ms; Infinity for never. */

@@ -29,6 +29,7 @@ export interface PermissionServer {
 
 export class AskedRights implements Rights {
   readonly expiresAtMs = Number.POSITIVE_INFINITY;
+  readonly isExternal = true;
   readonly guards: ReadGuards;
   isUnanswered = false;
   private readonly answers: AnswerCache;

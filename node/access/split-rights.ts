@@ -24,8 +24,8 @@ export class SplitRights implements Rights {
     return this.permissions.guards;
   }
 
-  get readingId(): Rights['readingId'] {
-    return this.permissions.readingId;
+  get isExternal(): Rights['isExternal'] {
+    return this.permissions.isExternal;
   }
 
   get isUnanswered(): boolean {

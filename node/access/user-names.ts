@@ -2,13 +2,30 @@
  * Compares user names. LDAP servers, and many servers behind the HTTP backend, accept several spellings of one name, and
  * the client chooses the spelling. Names of internal users and names in tokens are exact.
  */
+import type { BindingDefinition } from '../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../cluster/metadata-client.ts';
 import type { Rights } from './access.ts';
 import { AskedRights } from './asked-rights.ts';
 
+interface Login {
+  readonly user: string;
+  readonly rights: Rights;
+}
+
 /** Returns whether a login belongs to the user with this name. */
-export function isLoginOf(name: string, { user, rights }: { readonly user: string; readonly rights: Rights }): boolean {
+export function isLoginOf(name: string, { user, rights }: Login): boolean {
   return user === name || (rights instanceof AskedRights && normalisedName(user) === normalisedName(name));
+}
+
+/** Returns the binding as this login makes it. */
+export function boundBy(login: Login, binding: Omit<BindingDefinition, 'user'>): BindingDefinition {
+  const { isExternal: _, ...rest } = binding;
+  return { ...rest, user: login.user, ...(login.rights.isExternal === true && { isExternal: true }) };
+}
+
+/** An internal user, and a token with the same name, can be two people. */
+export function isBoundBy(login: Login, { user, isExternal = false }: BindingDefinition): boolean {
+  return isLoginOf(user, login) && isExternal === (login.rights.isExternal === true);
 }
 
 /** Returns whether a stored name belongs to the user with this name. @param backend absent if it was not recorded */

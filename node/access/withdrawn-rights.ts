@@ -13,7 +13,6 @@ const ROUNDS_PER_CHANGE = 2;
 
 export interface Readers {
   readChecks(isDue: (login: { readonly user: string; readonly rights: Rights }) => boolean): Iterable<ReadCheck>;
-  takeReroutedUsers(): Iterable<string>;
 }
 
 export class WithdrawnRights implements MetadataListener {
@@ -39,7 +38,6 @@ export class WithdrawnRights implements MetadataListener {
 
   /** Call it every second. */
   tick(): void {
-    for (const user of this.readers.takeReroutedUsers()) this.onRightsChanged(user);
     if (this.roundsLeftByUser.size === 0 || this.isRunning) return;
     const changed = new Set(this.roundsLeftByUser.keys());
     for (const [user, left] of this.roundsLeftByUser) {

@@ -81,6 +81,7 @@ import { StreamLeader } from './stream/stream-leader.ts';
 import type { CopiedVhosts } from './topology/copied-vhost.ts';
 import { Policies, type PolicySource } from './topology/policies.ts';
 import { Router } from './topology/router.ts';
+import type { BindingRights } from './topology/suspensions.ts';
 import { Topology } from './topology/topology.ts';
 import type { Vhost } from './topology/vhost.ts';
 
@@ -111,7 +112,7 @@ export interface BrokerParts {
   /** See `SessionContext`. Absent: amq.topic. */
   readonly sessionExchange?: string;
   /** Absent: bindings get all that their keys match. */
-  readonly topicRights?: TopicRights;
+  readonly topicRights?: TopicRights & BindingRights;
   /** Absent: none. */
   readonly nodeLimits?: NodeLimits;
   readonly limits: Limits;
@@ -223,6 +224,8 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       nodeId,
       exchangeTypes: parts.exchangeTypes,
       policies: new Policies(parts.policies, turn),
+      rights: parts.topicRights ?? null,
+      turn,
       replies,
       makeQueue: (definition, policy) => this.makeQueue(definition, policy, queueContext),
       successorOf: (queue, definition, policy) => this.successorOf(queue, definition, policy, queueContext),
@@ -531,10 +534,6 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   /** Returns the permission checks of the consumers of the selected connections. */
   readChecks(isDue: (identity: Identity) => boolean): ReturnType<typeof readChecks> {
     return readChecks(this.session, this.unserved.connected(), isDue);
-  }
-
-  takeReroutedUsers(): Iterable<string> {
-    return this.topology.takeReroutedUsers();
   }
 
   /** Creates a publisher for the broker's own messages. Each announcer has its own limits. */

@@ -78,7 +78,7 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
   const { exchangeTypes } = broker.topology;
   const { connections, topology } = broker;
   const tableParts = { nodeName: name, view: metadata.view, connections, policies: parts.policies, replicas };
-  const rows = new BrokerTableOperations({ ...tableParts, exchangeTypes, finder });
+  const rows = new BrokerTableOperations({ ...tableParts, exchangeTypes, topology, finder });
   const logins = new LoginOperations({ ...parts, connections: broker.connections });
   const vhostDefaults = new VhostDefaults(config.values);
   const rules: AccessRules = {

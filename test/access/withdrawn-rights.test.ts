@@ -41,7 +41,7 @@ describe('a withdrawn right', { concurrency: true }, () => {
     await eventually(['later'], () => kept);
   });
 
-  for (const kind of ['exclusive', 'autoDelete', 'durable']) {
+  for (const kind of ['exclusive', 'autoDelete']) {
     test(`ends the consumer of the ${kind} queue that its user has bound to a forbidden topic`, async (t) => {
       await prepare(`of-${kind}`);
       const { channel } = await channelOf(t, `of-${kind}`);
@@ -54,17 +54,15 @@ describe('a withdrawn right', { concurrency: true }, () => {
     });
   }
 
-  test('refuses new readers of a queue that their user has bound, and keeps the binding and the messages', async (t) => {
+  test('refuses new readers of an auto-delete queue that their user has bound, and keeps its messages', async (t) => {
     await prepare('binder');
     await userWith(api, 'colleague', '^news');
     const { connection, channel } = await channelOf(t, 'binder');
-    await channel.assertExchange('between', 'fanout');
-    await channel.bindExchange('between', 'amq.topic', 'rates');
-    await channel.assertQueue('bound');
-    await channel.bindQueue('bound', 'between', '');
+    await channel.assertQueue('bound', { autoDelete: true });
+    await channel.bindQueue('bound', 'amq.topic', 'rates');
     assert.equal(await channel.get('bound'), false);
+    await publish('amq.topic', 'rates', 'earlier');
     await limitTopics('binder', '^news');
-    await publish('amq.topic', 'rates', 'later');
     const refusal = /read access to topic 'rates'.*'binder', whose binding leads to queue 'bound'/;
     const open = async () => (await connection.createChannel()).on('error', () => {});
     await assert.rejects((await open()).get('bound'), refusal);
@@ -74,7 +72,7 @@ describe('a withdrawn right', { concurrency: true }, () => {
     );
     assert.match((await api.as('binder', 'pw').request('GET', '/api/consume/%2F/bound')).json.reason, refusal);
     const colleague = await channelOf(t, 'colleague');
-    assert.equal(String(((await colleague.channel.get('bound')) || assert.fail()).content), 'later');
+    assert.equal(String(((await colleague.channel.get('bound')) || assert.fail()).content), 'earlier');
   });
 
   test('leaves a durable queue to its user, who could no longer bind it to an exchange without topics', async (t) => {
@@ -85,13 +83,13 @@ describe('a withdrawn right', { concurrency: true }, () => {
     assert.equal(String(((await channel.get('reduced')) || assert.fail()).content), 'held');
   });
 
-  test('refuses a subscription to a stream that its user has bound', async (t) => {
+  test('leaves a stream to its user, whose binding is suspended', async (t) => {
     await userWith(api, 'streamer', '.*');
     const client = await RawStreamClient.connect(ports.stream!, { user: 'streamer', password: 'pw' });
     await client.createWithPublisher('bound-log');
     await (await channelOf(t, 'streamer')).channel.bindQueue('bound-log', 'amq.topic', 'quotes');
     await limitTopics('streamer', '^news');
-    assert.equal(await client.subscribe(1, 'bound-log'), Code.accessRefused);
+    assert.equal(await client.subscribe(1, 'bound-log'), Code.ok);
   });
 
   test('detaches an AMQP 1.0 link', async (t) => {
@@ -132,11 +130,14 @@ describe('a withdrawn right', { concurrency: true }, () => {
   test('disconnects an MQTT subscriber, whose session waits for the right to return', async () => {
     const fields = { ...(await userWith(api, 'mqtt', '.*')), ...persistent('device') };
     const client = await subscriberOf(ports.mqtt!, 'alerts', fields);
+    await client.subscribe('news', 1);
     await limitTopics('mqtt', '^news');
     assert.equal(await disconnectReason(client), ReasonCode.notAuthorized);
-    await publish('amq.topic', 'alerts', 'meanwhile');
-    await limitTopics('mqtt', '^alerts');
-    assert.deepEqual(await receiveTexts(await connect5(ports.mqtt!, fields), 1), ['meanwhile']);
+    await publish('amq.topic', 'alerts', 'withheld');
+    await publish('amq.topic', 'news', 'meanwhile');
+    await limitTopics('mqtt', '^(alerts|news)');
+    await publish('amq.topic', 'alerts', 'later');
+    assert.deepEqual(await receiveTexts(await connect5(ports.mqtt!, fields), 2), ['meanwhile', 'later']);
   });
 
   test('ends a subscription whose topic a new token does not allow', async (t) => {

@@ -1,377 +1,359 @@
-/** A user who has lost a topic cannot read it where its messages go next, and keeps its other queues. */
+/**
+ * A topic permission suspends the bindings of its user, so the messages of a withdrawn topic take no further way. Each
+ * case has a user of its own, and an exchange and a queue with that name.
+ */
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
-import { describe, test } from 'node:test';
+import { describe, type TestContext, test } from 'node:test';
 import type amqp from 'amqplib';
-import { Undecided } from '../../node/access/access.ts';
-import { UserRights } from '../../node/access/internal-permissions.ts';
-import { WithdrawnRights } from '../../node/access/withdrawn-rights.ts';
-import { BindingsByUser } from '../../node/broker/topology/bindings-by-user.ts';
+import { MetadataUnavailable } from '../../cluster/metadata-client.ts';
+import { CHECKED_PER_TURN } from '../../node/broker/topology/suspensions.ts';
 import { startNode } from '../../node/index.ts';
-import { persistent, subscriberOf, userWith } from '../plugins/mqtt/support/sessions.ts';
-import { eventually, waitFor } from '../support/wait-for.ts';
+import { startApiNode } from '../plugins/management/support/api.ts';
+import {
+  connect5,
+  persistent,
+  publishAll,
+  receiveTexts,
+  subscriberOf,
+  userWith,
+} from '../plugins/mqtt/support/sessions.ts';
+import { eventually } from '../support/wait-for.ts';
+import { AuthServer } from './support/auth-server.ts';
 import { TestSigner } from './support/tokens.ts';
 import { startWithdrawals } from './support/withdrawals.ts';
 
-const { api, ports, channelOf, prepare, limitTopics } = await startWithdrawals();
+const { api, parts, ports, channelOf, limitTopics } = await startWithdrawals();
 
-const previewTopics = (user: string, read: string) =>
-  api.ok(
-    'GET',
-    `/api/preview/topic-permissions/%2F/${user}?${new URLSearchParams({ exchange: 'amq.topic', write: '', read })}`,
-  );
+const limit = (user: string, read: string, exchange = user) =>
+  api.ok('PUT', `/api/topic-permissions/%2F/${user}`, { exchange, write: '.*', read });
 
-describe('a withdrawn right', { concurrency: true }, () => {
-  // Each case has a queue `IN` that its user binds to a topic, an exchange `X` of this type, and a queue `OUT` that the user reads.
-  const TO_X = { 'dead-letter-exchange': 'X' };
-  const keyed = (exchange: string, key: string) => ({
-    'dead-letter-exchange': exchange,
-    'dead-letter-routing-key': key,
+async function send(channel: amqp.ConfirmChannel, exchange: string, key: string, options = {}): Promise<void> {
+  channel.publish(exchange, key, Buffer.from(key), options);
+  await channel.waitForConfirms();
+}
+
+async function drain(channel: amqp.Channel, queue: string): Promise<string[]> {
+  const message = await channel.get(queue, { noAck: true });
+  return message === false ? [] : [String(message.content), ...(await drain(channel, queue))];
+}
+
+/** The user binds its queue to the topics `secret` and `news` of its exchange. */
+async function subscribe(t: TestContext, user: string, queue: amqp.Options.AssertQueue = {}, exchange = {}) {
+  await userWith(api, user, '.*');
+  const { channel: operator } = await channelOf(t, 'guest', ports.amqp, 'guest');
+  const { connection, channel } = await channelOf(t, user);
+  await channel.on('error', () => {}).assertExchange(user, 'topic', exchange);
+  await channel.assertQueue(user, queue);
+  for (const key of ['secret', 'news']) await channel.bindQueue(user, user, key);
+  const publishBoth = async (): Promise<void> => {
+    for (const key of ['secret', 'news']) await send(operator, user, key);
+  };
+  return { connection, channel, operator, publishBoth };
+}
+
+async function listed(exchange: string): Promise<string[]> {
+  const rows: Record<string, unknown>[] = await api.ok('GET', `/api/exchanges/%2F/${exchange}/bindings/source`);
+  return rows.map(({ routing_key, user, suspended }) => `${routing_key} ${user}${suspended ? ' suspended' : ''}`);
+}
+
+describe('the consumer of a durable queue', () => {
+  test('needs only the right to read it, and removes its own binding without any other', async (t) => {
+    const { channel, operator, publishBoth } = await subscribe(t, 'orders');
+    await operator.bindQueue('orders', 'orders', 'other');
+    await channel.assertExchange('orders-in', 'topic');
+    await channel.bindQueue('orders', 'orders-in', 'k');
+    await api.ok('PUT', '/api/permissions/%2F/orders', { configure: '', write: '', read: '^orders$' });
+    await send(operator, 'orders-in', 'k');
+    await publishBoth();
+    assert.deepEqual(await drain(channel, 'orders'), ['k', 'secret', 'news']);
+    await channel.unbindQueue('orders', 'orders-in', 'k');
+    assert.deepEqual(await listed('orders-in'), []);
+    await assert.rejects(channel.unbindQueue('orders', 'orders', 'other'), /write access to queue 'orders'/);
   });
-  for (const [index, [way, type, keys, isRefused]] of (
-    [
-      ['dead letters', 'fanout', TO_X, true],
-      ['dead letters that keep their keys', 'direct', TO_X, true],
-      ['dead letters with a fixed key', 'direct', keyed('X', 'out'), true],
-      ['dead letters to the default exchange', 'direct', keyed('', 'OUT'), true],
-      [
-        'dead letters that return to the topic exchange with an allowed key',
-        'direct',
-        keyed('amq.topic', 'news.IN'),
-        true,
-      ],
-      ['dead letters that match a pattern', 'direct', keyed('amq.topic', 'OUT'), true],
-      ['dead letters that match no pattern', 'direct', keyed('amq.topic', 'other'), false],
-      ['dead letters and an alternate exchange', 'fanout', { 'dead-letter-exchange': 'FIRST' }, true],
-      ['dead letters for another queue of the exchange', 'direct', keyed('X', 'other'), false],
-      ['dead letters for another queue', 'direct', keyed('', 'other'), false],
-      ['dead letters that return to their topic', 'direct', { 'dead-letter-exchange': 'amq.topic' }, false],
-    ] as const
-  ).entries()) {
-    for (const origin of ['arguments', 'a policy']) {
-      test(`${isRefused ? 'closes' : 'leaves'} a queue behind ${way}, set by ${origin}`, async (t) => {
-        const user = `way${index}${origin.length}`;
-        const own = (name: string): string => name.replace(/IN|OUT|X|FIRST/, `${user}-$&`);
-        await userWith(api, user, '.*');
-        await userWith(api, `${user}-colleague`, '^news');
-        const { channel: operator } = await channelOf(t, 'guest', ports.amqp, 'guest');
-        const entries = Object.entries(keys).map(([key, value]) => [key, own(value)]);
-        const values = Object.fromEntries(entries.map(([key, value]) => [`x-${key}`, value]));
-        await operator.assertExchange(own('X'), type);
-        await operator.assertExchange(own('FIRST'), 'direct', { alternateExchange: own('X') });
-        await operator.assertQueue(own('IN'), { arguments: origin === 'arguments' ? values : {} });
-        await operator.assertQueue(own('OUT'), { deadLetterExchange: '', deadLetterRoutingKey: own('IN') });
-        for (const key of ['out', 'secret']) await operator.bindQueue(own('OUT'), own('X'), key);
-        await operator.bindQueue(own('OUT'), 'amq.topic', own('news.IN'));
-        await operator.bindQueue(own('OUT'), 'amq.topic', own('#.OUT.#'));
-        const { channel } = await channelOf(t, user);
-        await channel.on('error', () => {}).bindQueue(own('IN'), 'amq.topic', 'secret');
-        await limitTopics(user, '^news');
-        if (origin === 'a policy') {
-          assert.equal(await channel.get(own('OUT')), false);
-          const policy = { pattern: own('^IN$'), definition: Object.fromEntries(entries) };
-          await api.ok('PUT', `/api/policies/%2F/${user}`, policy);
-          await eventually(user, async () => (await api.ok('GET', own('/api/queues/%2F/IN'))).policy);
-        }
-        if (isRefused)
-          await assert.rejects(channel.get(own('OUT')), /topic 'secret'.*whose binding to queue '.*IN' leads on/);
-        else assert.equal(await channel.get(own('OUT')), false);
-        assert.equal(await (await channelOf(t, `${user}-colleague`)).channel.get(own('OUT')), false);
+
+  test('gets messages after the user of the binding was deleted', async (t) => {
+    const { operator, publishBoth } = await subscribe(t, 'deployer');
+    await api.ok('DELETE', '/api/users/deployer');
+    await publishBoth();
+    assert.deepEqual(await drain(operator, 'deployer'), ['secret', 'news']);
+  });
+
+  test('keeps earlier messages, and gets later ones of a topic only while its permission allows them', async (t) => {
+    const { channel, operator, publishBoth } = await subscribe(t, 'paused');
+    await publishBoth();
+    await limit('paused', '^news');
+    await publishBoth();
+    await send(operator, 'paused', 'other', { CC: ['secret'] });
+    assert.deepEqual(await drain(channel, 'paused'), ['secret', 'news', 'news']);
+    assert.deepEqual(await listed('paused'), ['news paused', 'secret paused suspended']);
+    await api.ok('DELETE', '/api/topic-permissions/%2F/paused');
+    await publishBoth();
+    assert.deepEqual(await drain(channel, 'paused'), ['secret', 'news']);
+  });
+});
+
+describe('a suspended binding', () => {
+  // The queue `IT` lets every message expire. Each way leads from there to the queue `IT-out`.
+  type Way = (on: amqp.Channel, it: string) => Promise<unknown>;
+  const bound =
+    (type: string, keys: readonly string[]): Way =>
+    async (on, it) => {
+      await on.assertExchange(`${it}-x`, type);
+      for (const key of keys) await on.bindQueue(`${it}-out`, `${it}-x`, key);
+    };
+  const alternate: Way = async (on, it) => {
+    await bound('fanout', [''])(on, it);
+    await on.assertExchange(`${it}-first`, 'direct', { alternateExchange: `${it}-x` });
+  };
+  const ways: readonly [string, string, string | null, Way][] = [
+    ['a fanout exchange', 'IT-x', null, bound('fanout', [''])],
+    ['a direct exchange', 'IT-x', null, bound('direct', ['secret', 'news'])],
+    ['a pattern', 'IT-x', null, bound('topic', ['#'])],
+    ['a fixed key', 'IT-x', 'out', bound('direct', ['out'])],
+    ['the default exchange', '', 'IT-out', async () => {}],
+    ['an allowed key of the same exchange', 'IT', 'news.IT', (on, it) => on.bindQueue(`${it}-out`, it, `news.${it}`)],
+    ['an alternate exchange', 'IT-first', null, alternate],
+  ];
+  for (const [index, [name, exchange, key, open]] of ways.entries()) {
+    for (const origin of ['arguments', 'a later policy']) {
+      test(`sends no dead letters through ${name}, set by ${origin}`, async (t) => {
+        const user = `way${index}-${origin.length}`;
+        const keys = {
+          'dead-letter-exchange': exchange.replace('IT', user),
+          ...(key !== null && { 'dead-letter-routing-key': key.replace('IT', user) }),
+        };
+        const values = Object.fromEntries(Object.entries(keys).map(([it, value]) => [`x-${it}`, value]));
+        const queue = { messageTtl: 0, arguments: origin === 'arguments' ? values : {} };
+        const { channel, publishBoth } = await subscribe(t, user, queue);
+        await limit(user, '^news');
+        await channel.assertQueue(`${user}-out`);
+        await open(channel, user);
+        if (origin !== 'arguments')
+          await api.ok('PUT', `/api/policies/%2F/${user}`, { pattern: `^${user}$`, definition: keys });
+        const first = Promise.withResolvers<amqp.ConsumeMessage | null>();
+        await channel.consume(`${user}-out`, first.resolve);
+        await publishBoth();
+        assert.equal(String((await first.promise)?.content), 'news');
       });
     }
   }
 
-  for (const [index, [type, secret, news, isRefused]] of (
-    [
-      ['topic', 'secret.a', 'news.#', false],
-      ['topic', 'secret.#', 'news.#', false],
-      ['topic', '*.secret.#', '*.news.*', false],
-      ['topic', '#.secret', '#.news', false],
-      ['topic', 'secret.*', '*', false],
-      ['topic', 'secret.#', '#.news', true],
-      ['topic', 'secret.#', 'secret', true],
-      ['topic', 'secret.*', '*.a', true],
-      ['topic', 'secret.a', '#', true],
-      ['direct', 'secret.#', 'news', false],
-      ['direct', 'secret.#', 'secret.a', true],
-      ['', 'secret.#', 'news', false],
-      ['', 'secret.#', 'secret.b', true],
-    ] as const
-  ).entries()) {
-    test(`to '${secret}' ${isRefused ? 'closes' : 'leaves'} the key '${news}' of a '${type}' retry exchange`, async (t) => {
-      const user = `retry${index}`;
-      const [exchange, queue] = type === '' ? ['', news] : [user, `${user}-wait`];
-      await userWith(api, user, '.*');
-      const { connection, channel } = await channelOf(t, user);
-      const open = async () => (await connection.createChannel()).on('error', () => {});
-      await channel.assertQueue(queue);
-      await channel.assertQueue(user, { deadLetterExchange: exchange });
-      await channel.bindQueue(user, 'amq.topic', secret);
-      if (type !== '') {
-        await channel.assertExchange(exchange, type);
-        await channel.bindQueue(queue, exchange, news);
-      }
-      await limitTopics(user, '^news');
-      const steps: (() => Promise<unknown>)[] = [async () => (await open()).get(queue)];
-      if (type !== '') steps.push(async () => (await open()).bindQueue(queue, exchange, news, { again: true }));
-      for (const step of steps) {
-        if (isRefused) await assert.rejects(step(), new RegExp(`whose binding to queue '${user}' leads on`));
-        else await step();
-      }
-    });
-  }
-
-  test('leaves the other queues of a topic exchange to which the retries of a hundred bindings return', async (t) => {
-    await prepare('hundred');
-    const { channel } = await channelOf(t, 'hundred');
-    await channel.assertQueue('hundred-in', { deadLetterExchange: 'amq.topic' });
-    for (let index = 0; index < 100; index++) await channel.bindQueue('hundred-in', 'amq.topic', `secret.${index}`);
-    await channel.bindQueue('hundred', 'amq.topic', 'news.hundred');
-    await limitTopics('hundred', '^news');
-    assert.equal(String(((await channel.get('hundred')) || assert.fail()).content), 'held');
+  test('sends nothing to another exchange', async (t) => {
+    const { channel, publishBoth } = await subscribe(t, 'chain');
+    await channel.assertQueue('chain-out');
+    await bound('fanout', [''])(channel, 'chain');
+    for (const key of ['secret', 'news']) await channel.bindExchange('chain-x', 'chain', key);
+    await limit('chain', '^news');
+    await publishBoth();
+    assert.deepEqual(await drain(channel, 'chain-out'), ['news']);
   });
 
-  for (const type of ['', 'direct', 'topic']) {
-    test(`leaves the other queues of a '${type}' exchange that gets the dead letters of 50 topics`, async (t) => {
-      const user = `fifty${type}`;
-      const deadLetterExchange = type === '' ? '' : user;
-      await userWith(api, user, '.*');
-      const { channel } = await channelOf(t, user);
-      channel.on('error', () => {});
-      if (type !== '') await channel.assertExchange(user, type);
-      const keys = Array.from({ length: 50 }, (_, index) => `${user}.${index}`);
-      for (const key of [...keys, `news.${user}`]) {
-        await channel.assertQueue(`${key}-in`, { deadLetterExchange, deadLetterRoutingKey: key });
-        await channel.bindQueue(`${key}-in`, 'amq.topic', key);
-        await channel.assertQueue(key);
-        if (type !== '') await channel.bindQueue(key, user, key);
-      }
-      await limitTopics(user, '^news');
-      assert.equal(await channel.get(`news.${user}`), false);
-      await channel.assertQueue(`${user}-new`, { deadLetterExchange: 'x' });
-      await assert.rejects(channel.get(keys.at(-1)!), /leads on to/);
-    });
-  }
-
-  type Step = (on: amqp.Channel, it: string) => Promise<unknown>;
-  const passing = (queue: string) => ({ deadLetterExchange: '', deadLetterRoutingKey: queue });
-  for (const [user, target, open, close] of [
-    ['joined', 'joined', (on, it) => on.bindQueue(it, it, ''), (on, it) => on.unbindQueue(it, it, '')],
-    [
-      'declared',
-      'declared-later',
-      (on, it) => on.assertExchange(`${it}-later`, 'direct', { alternateExchange: `${it}-last` }),
-      (on, it) => on.deleteExchange(`${it}-later`),
-    ],
-    [
-      'alternated',
-      'alternated',
-      (_, it) =>
-        api.ok('PUT', `/api/policies/%2F/${it}`, {
-          pattern: `^${it}$`,
-          definition: { 'alternate-exchange': `${it}-last` },
-        }),
-      (_, it) => api.ok('DELETE', `/api/policies/%2F/${it}`),
-    ],
-    ['matched', '', (on, it) => on.assertQueue(`${it}.a`, passing(it)), (on, it) => on.deleteQueue(`${it}.a`)],
-  ] as [string, string, Step, Step][]) {
-    test(`follows a way that an operator opens and closes later (${user})`, async (t) => {
-      await userWith(api, user, '.*');
-      const { connection, channel } = await channelOf(t, user);
-      const { channel: operator } = await channelOf(t, 'guest', ports.amqp, 'guest');
-      const isRefused = async () =>
-        (await connection.createChannel())
-          .on('error', () => {})
-          .get(user)
-          .then(Boolean, (error) => /leads on to/.test(error.message) || error);
-      for (const exchange of [user, `${user}-last`]) await channel.assertExchange(exchange, 'fanout');
-      await channel.bindQueue((await channel.assertQueue(user)).queue, `${user}-last`, '');
-      await channel.assertQueue(`${user}-in`, { deadLetterExchange: target });
-      await channel.bindQueue(`${user}-in`, 'amq.topic', `${user}.*`);
-      await limitTopics(user, '^news');
-      assert.equal(await isRefused(), false);
-      await open(operator, user);
-      await eventually(true, isRefused);
-      await close(operator, user);
-      await eventually(false, isRefused);
-    });
-  }
-
-  test('ends a running consumer to which a later policy leads the topic', async (t) => {
-    await prepare('rerouted');
-    const { channel } = await channelOf(t, 'rerouted');
-    await channel.assertQueue('rerouted-in');
-    await channel.bindQueue('rerouted-in', 'amq.topic', 'secret');
-    await limitTopics('rerouted', '^news');
-    await channel.consume('rerouted', () => {});
-    const checks = t.mock.method(WithdrawnRights.prototype, 'tick');
-    await waitFor(() => checks.mock.callCount() > 3);
-    // A preview of wider rights does not count as their return.
-    await previewTopics('rerouted', '.*');
-    const ended = once(channel, 'error');
-    await api.ok('PUT', '/api/policies/%2F/rerouted', { pattern: '^rerouted-in$', definition: keyed('', 'rerouted') });
-    assert.match(String(await ended), /topic 'secret'/);
+  test('leaves its messages to the alternate exchange, and keeps an auto-delete exchange', async (t) => {
+    const options = { autoDelete: true, alternateExchange: 'spare-x' };
+    const { channel, operator, publishBoth } = await subscribe(t, 'spare', {}, options);
+    await operator.assertQueue('spare-out');
+    await bound('fanout', [''])(operator, 'spare');
+    await limit('spare', '^news');
+    await publishBoth();
+    assert.deepEqual(await drain(operator, 'spare-out'), ['secret']);
+    await channel.unbindQueue('spare', 'spare', 'news');
+    assert.deepEqual(await listed('spare'), ['secret spare suspended']);
+    await channel.unbindQueue('spare', 'spare', 'secret');
+    await assert.rejects(channel.checkExchange('spare'), /404/);
   });
 
-  test('follows the bindings that come and go at a shared dead-letter exchange', async (t) => {
-    await userWith(api, 'sharer', '.*');
-    const { connection, channel } = await channelOf(t, 'sharer');
-    const { channel: operator } = await channelOf(t, 'guest', ports.amqp, 'guest');
-    const get = async () => (await connection.createChannel()).on('error', () => {}).get('shared');
-    await channel.assertExchange('shared', 'fanout');
-    await channel.assertQueue('shared');
-    await channel.bindQueue('shared', 'shared', '');
-    for (const name of ['s1', 's2', 's3']) await channel.assertQueue(name, { deadLetterExchange: 'shared' });
-    await operator.bindQueue('s1', 'amq.topic', 'secret');
-    assert.equal(await get(), false);
-    for (const name of ['s2', 's3']) await channel.bindQueue(name, 'amq.topic', name);
-    await limitTopics('sharer', '^news');
-    await assert.rejects(get(), /topic 's2'/);
-    await operator.unbindQueue('s2', 'amq.topic', 's2');
-    await assert.rejects(get(), /topic 's3'/);
-    await operator.deleteQueue('s3');
-    assert.equal(await get(), false);
-  });
-
-  for (const [user, target, extend] of [
-    ['binding', ['amq.match', 'k'], (channel) => channel.bindQueue('binding', 'amq.match', '')],
-    ['alternate', ['later', 'k'], (channel) => channel.assertExchange('later', 'direct', { alternateExchange: 'x' })],
-    ['letters', ['', 'later'], (channel) => channel.assertQueue('later', { deadLetterExchange: 'x' })],
-    ['namesake', [''], (channel) => channel.assertQueue('secret', { deadLetterExchange: 'x' })],
-  ] as [string, string[], (channel: amqp.Channel) => Promise<unknown>][]) {
-    test(`keeps a user from leading its topic on to a running consumer (${user})`, async (t) => {
-      await prepare(user);
-      const { channel } = await channelOf(t, user);
-      const [deadLetterExchange, deadLetterRoutingKey] = target as [string, string];
-      await channel.on('error', () => {}).assertQueue(`${user}-in`, { deadLetterExchange, deadLetterRoutingKey });
-      await channel.bindQueue(`${user}-in`, 'amq.topic', 'secret');
-      await limitTopics(user, '^news');
-      await channel.bindQueue(user, 'amq.topic', 'news');
-      await assert.rejects(extend(channel), /topic 'secret'.*whose binding to queue .* leads on to /);
-    });
-  }
-
-  test('judges the subscription of an MQTT session with its client id, also for a reader of its dead letters', async (t) => {
-    const fields = { ...(await userWith(api, 'fleet', '^fleet\\.{client_id}\\.')), ...persistent('truck') };
-    const { connection, channel } = await channelOf(t, 'fleet');
-    const get = async () => (await connection.createChannel()).on('error', () => {}).get('fleet-dead');
+  test('is judged with the client id and the levels of its MQTT session', async (t) => {
+    const login = await userWith(api, 'fleet', '^fleet\\.{client_id}\\.');
+    const { channel } = await channelOf(t, 'fleet');
     await channel.assertQueue('fleet-dead');
-    const policy = { pattern: '^mqtt-subscription-truck', definition: keyed('', 'fleet-dead') };
-    await api.ok('PUT', '/api/policies/%2F/fleet', policy);
-    await subscriberOf(ports.mqtt!, 'fleet/truck/x', fields);
-    assert.equal(await get(), false);
-    await limitTopics('fleet', '^news');
-    await assert.rejects(get(), /topic 'fleet.truck.x'/);
+    const definition = { 'message-ttl': 0, 'dead-letter-exchange': '', 'dead-letter-routing-key': 'fleet-dead' };
+    await api.ok('PUT', '/api/policies/%2F/fleet', { pattern: '^mqtt-subscription-truck', definition });
+    const client = await subscriberOf(ports.mqtt!, 'fleet/truck.1/secret/+', { ...login, ...persistent('truck.1') });
+    await client.subscribe('fleet/truck.1/news', 1);
+    await client.disconnect();
+    await eventually(0, async () => (await channel.checkQueue('mqtt-subscription-truck.1qos1')).consumerCount);
+    await limitTopics('fleet', '^fleet\\.{client_id}\\.news');
+    await publishAll(ports.mqtt!, 'fleet/truck.1/secret/a.b', 'secret');
+    await publishAll(ports.mqtt!, 'fleet/truck.1/news', 'news');
+    assert.equal(
+      String((await new Promise<amqp.Message | null>((on) => channel.consume('fleet-dead', on)))?.content),
+      'news',
+    );
   });
 
-  for (const [user, level] of [
-    ['levels', 'secret'],
-    ['starred', 'se*ret'],
-  ] as const) {
-    test(`follows the dead letters of an MQTT level that has dots, behind '${level}'`, async (t) => {
-      const fields = { ...(await userWith(api, user, '.*')), ...persistent(user) };
-      const { channel } = await channelOf(t, user);
-      await channel.on('error', () => {}).assertExchange(user, 'topic');
-      await channel.assertQueue(user);
-      await channel.bindQueue(user, user, `${level}.*.*`);
-      const policy = { pattern: `^mqtt-subscription-${user}`, definition: { 'dead-letter-exchange': user } };
-      await api.ok('PUT', `/api/policies/%2F/${user}`, policy);
-      await subscriberOf(ports.mqtt!, `${level}/+`, fields);
-      await limitTopics(user, '^news');
-      await assert.rejects(channel.get(user), new RegExp(`leads on to queue '${user}'`));
-    });
+  test('follows the permission of a user whose name continues that of its own', async (t) => {
+    const { channel } = await subscribe(t, 'ann');
+    await limit('ann', '^{username}\\.');
+    await channel.bindQueue('ann', 'ann', 'ann.lee.#');
+    await userWith(api, 'ann.lee', '.*');
+    await limit('ann.lee', '^{username}\\.', 'ann');
+    assert.ok((await listed('ann')).includes('ann.lee.# ann suspended'));
+    await api.ok('DELETE', '/api/users/ann.lee');
+    assert.ok((await listed('ann')).includes('ann.lee.# ann'));
+  });
+
+  test('is found among more bindings than one turn checks, and a preview names the first hundred', async (t) => {
+    await subscribe(t, 'many');
+    const bindings = Array.from({ length: 3 * CHECKED_PER_TURN }, (_, index) => ({
+      ...{ source: 'many', destination: 'many', destination_type: 'queue' },
+      ...{ routing_key: `k${index}`, user: 'many' },
+    }));
+    await api.ok('POST', '/api/definitions/%2F', { bindings });
+    const sentences = await previewOf('many', '^(news|secret)');
+    assert.equal(sentences[100], `Suspends ${bindings.length - 100} further bindings.`);
+    await limit('many', '^(news|secret)');
+    await eventually(bindings.length, async () => (await listed('many')).filter((it) => /suspended/.test(it)).length);
+  });
+
+  async function previewOf(user: string, read: string): Promise<string[]> {
+    const query = new URLSearchParams({ exchange: user, write: '', read });
+    const { effects } = await api.ok('GET', `/api/preview/topic-permissions/%2F/${user}?${query}`);
+    return effects.map(({ sentence }: { sentence: string }) => sentence);
   }
 
-  test('is not assumed if another token of the user has bound a queue with the same dead-letter queue', async (t) => {
+  test('is named by the preview with the other consumers of its queue, and by explain route', async (t) => {
+    const { channel, operator } = await subscribe(t, 'shown');
+    await channel.consume('shown', () => {}, { consumerTag: 'own' });
+    await operator.consume('shown', () => {}, { consumerTag: 'audit' });
+    const binding = "the binding of user 'shown' from exchange 'shown' to queue 'shown' with key 'secret'";
+    const [first, ...rest] = await previewOf('shown', '^news');
+    assert.equal(first, `Suspends ${binding}. Its messages also stop for 1 other consumer: 'audit of guest'.`);
+    assert.match(rest.join('\n'), /^A suspended binding routes nothing[^\n]*$/);
+    assert.deepEqual(await listed('shown'), ['news shown', 'secret shown']);
+    await limit('shown', '^news');
+    assert.deepEqual(await previewOf('shown', '.*'), [`Resumes ${binding}.`]);
+    const explain = async (key: string) =>
+      JSON.stringify(await api.ok('GET', `/api/explain/route/%2F/shown?queue=shown&routing_key=${key}`));
+    assert.ok((await explain('secret')).includes(binding));
+    assert.match(await explain('secret'), /goes to no queue/);
+    assert.match(await explain('secret'), /which a topic permission of user 'shown' suspends/);
+    assert.doesNotMatch(await explain('news'), /suspend/);
+  });
+
+  test('stays suspended after an export and an import', async (t) => {
+    const { operator, publishBoth } = await subscribe(t, 'saved');
+    await limit('saved', '^news');
+    const { bindings } = await api.ok('GET', '/api/definitions/%2F');
+    await operator.deleteQueue('saved');
+    await operator.assertQueue('saved');
+    const own = bindings.filter(({ source }: { source: string }) => source === 'saved');
+    await api.ok('POST', '/api/definitions/%2F', { bindings: own });
+    await publishBoth();
+    assert.deepEqual(await drain(operator, 'saved'), ['news']);
+  });
+});
+
+describe('a bind by another user', () => {
+  test('takes a binding over without a gap, also the last one of an auto-delete exchange', async (t) => {
+    const { channel, operator } = await subscribe(t, 'gapless', {}, { autoDelete: true });
+    await channel.unbindQueue('gapless', 'gapless', 'news');
+    const { channel: binder } = await channelOf(t, 'guest', ports.amqp, 'guest');
+    let [isDone, count] = [false, 0];
+    const changed = binder.bindQueue('gapless', 'gapless', 'secret').then(() => limit('gapless', '^news'));
+    void changed.finally(() => (isDone = true));
+    for (; !isDone; count++) await send(operator, 'gapless', 'secret');
+    await send(operator, 'gapless', 'secret');
+    assert.equal((await drain(channel, 'gapless')).length, count + 1);
+    assert.deepEqual(await listed('gapless'), ['secret guest']);
+  });
+
+  test('resumes a suspended binding, which its former user cannot take back', async (t) => {
+    const { channel, operator, publishBoth } = await subscribe(t, 'resumed');
+    await limit('resumed', '^news');
+    await publishBoth();
+    await operator.bindQueue('resumed', 'resumed', 'secret');
+    await publishBoth();
+    assert.deepEqual(await drain(channel, 'resumed'), ['news', 'secret', 'news']);
+    await assert.rejects(channel.bindQueue('resumed', 'resumed', 'secret'), /read access to topic 'secret'/);
+  });
+
+  test('succeeds without the metadata log, unless the binding is suspended', async (t) => {
+    const { operator } = await subscribe(t, 'stuck');
+    await limit('stuck', '^news');
+    t.mock.method(parts.metadata, 'propose', () => Promise.reject(new MetadataUnavailable('the disk is full')));
+    await operator.bindQueue('stuck', 'stuck', 'news');
+    await assert.rejects(operator.on('error', () => {}).bindQueue('stuck', 'stuck', 'secret'));
+    assert.deepEqual(await listed('stuck'), ['news stuck', 'secret stuck suspended']);
+  });
+
+  test('takes only a suspended binding over during an upgrade, in which its user cannot read the queue', async (t) => {
+    const { connection, operator } = await subscribe(t, 'mixed');
+    const { view } = parts.metadata;
+    const get = view.get.bind(view);
+    t.mock.method(view, 'get', (...[table, key]: Parameters<typeof get>) =>
+      table === 'cluster' ? { ...get(table, key), featureLevel: 21 } : get(table, key),
+    );
+    const read = async () => (await connection.createChannel()).on('error', () => {}).get('mixed');
+    await limit('mixed', '^news');
+    await assert.rejects(read(), /topic 'secret'/);
+    const { mock } = t.mock.method(parts.metadata, 'propose');
+    for (const key of ['secret', 'news']) await operator.bindQueue('mixed', 'mixed', key);
+    assert.deepEqual(await listed('mixed'), ['news mixed', 'secret guest']);
+    assert.doesNotMatch(JSON.stringify(mock.calls.map((call) => call.arguments)), /take-over/);
+    assert.equal(await read(), false);
+  });
+});
+
+test('only a user with the right to each of its bindings takes over an MQTT session', async (t) => {
+  const { channel: operator } = await channelOf(t, 'guest', ports.amqp, 'guest');
+  const names = '^(mqtt-subscription-|amq\\.topic$)';
+  const [bob, eve] = [await userWith(api, 'bob', '.*', names), await userWith(api, 'eve', '.*', names)];
+  await (await subscriberOf(ports.mqtt!, 'lamp', { ...bob, ...persistent('lamp') })).disconnect();
+  await operator.assertExchange('private', 'fanout');
+  await operator.bindQueue('mqtt-subscription-lampqos1', 'private', '');
+  await send(operator, 'private', 'first');
+  for (const clean of [false, true])
+    await assert.rejects(connect5(ports.mqtt!, { ...eve, ...persistent('lamp'), clean }), /135/);
+  assert.deepEqual(await receiveTexts(await connect5(ports.mqtt!, { ...bob, ...persistent('lamp') }), 1), ['first']);
+  await userWith(api, 'eve', '.*');
+  assert.equal((await connect5(ports.mqtt!, { ...eve, ...persistent('lamp') })).connack.sessionPresent, true);
+});
+
+describe('a user with external rights', () => {
+  test('is refused a queue only if its token may read the exchange but not the topic', async (t) => {
     const signer = new TestSigner();
     const trusting = await startNode({ config: signer.settings });
     t.after(() => trusting.stop());
-    const open = async (topics: string) => {
-      const token = await signer.sign({ scope: `mq.configure:*/* mq.write:*/* mq.read:*/*/${topics}` });
-      return (await channelOf(t, '', trusting.ports.amqp, token)).channel.on('error', () => {});
-    };
-    const [wide, narrow] = [await open('*'), await open('news')];
-    await wide.assertQueue('in', { deadLetterExchange: '', deadLetterRoutingKey: 'out' });
-    await wide.assertQueue('out');
-    await wide.bindQueue('in', 'amq.topic', 'secret');
+    const open = async (scope: string) =>
+      (await channelOf(t, '', trusting.ports.amqp, await signer.sign({ scope }))).channel.on('error', () => {});
+    const deployment = await open('mq.configure:*/* mq.write:*/*/* mq.read:*/*/*');
+    await deployment.assertQueue('in', { deadLetterExchange: '', deadLetterRoutingKey: 'out' });
+    await deployment.assertQueue('out');
+    await deployment.bindQueue('in', 'amq.topic', 'secret');
+    await send(deployment, 'amq.topic', 'secret');
+    const runtime = await open('mq.read:*/in');
+    assert.deepEqual(await drain(runtime, 'in'), ['secret']);
+    await assert.rejects(runtime.unbindQueue('in', 'amq.topic', 'secret'), /write access to queue 'in'/);
+    const narrow = await open('mq.read:*/*/news');
     assert.equal(await narrow.get('out'), false);
     await assert.rejects(narrow.get('in'), /topic 'secret'/);
+    const writer = await open('mq.write:*/in mq.read:*/*/news');
+    await writer.unbindQueue('in', 'amq.topic', 'secret');
+    assert.equal(await writer.get('in'), false);
   });
-});
 
-for (const [user, read, topics] of [
-  ['all', '.*', null],
-  ['prefix', '^prefix', null],
-  ['topics', '.*', '^k|^former'],
-  ['withdrawn', '.*', '^k'],
-] as const) {
-  test(`the checks for queues with a common dead-letter exchange are linear in their number (${user})`, async (t) => {
-    const count = 40;
-    await api.ok('PUT', `/api/users/${user}`, { password: 'pw', tags: '' });
-    await api.ok('PUT', `/api/permissions/%2F/${user}`, { configure: '.*', write: '.*', read });
-    const { channel } = await channelOf(t, user);
-    const [events, dead] = [`${user}-events`, `${user}-dead`];
-    await channel.assertExchange(events, 'topic');
-    await channel.assertExchange(dead, 'direct');
-    await channel.bindQueue((await channel.assertQueue('')).queue, events, 'former');
-    const limit = { exchange: events, write: '', read: topics };
-    if (topics !== null) await api.ok('PUT', `/api/topic-permissions/%2F/${user}`, limit);
-    const { mock } = t.mock.method(UserRights.prototype, 'isTopicAllowed');
-    for (let index = 0; index < count; index++) {
-      const [work, letters] = [`${events}${index}`, `${dead}${index}`];
-      await channel.assertQueue(work, { deadLetterExchange: dead });
-      await channel.bindQueue(work, events, `k${index}`);
-      await channel.assertQueue(letters);
-      await channel.bindQueue(letters, dead, `k${index}`);
-      await channel.consume(letters, () => {});
-    }
-    assert.ok(mock.callCount() <= 5 * count, `${mock.callCount()} questions`);
+  test('keeps its binding beside an internal user of its name, and is asked at its login server', async (t) => {
+    const server = await AuthServer.start();
+    t.after(() => server.stop());
+    const config = { ...server.settings(), 'auth_backends.1': 'internal', 'auth_backends.2': 'http' };
+    const other = await startApiNode(t, { config });
+    await userWith(other.api, 'anna', '^news');
+    const open = async () => (await channelOf(t, 'anna', other.node.ports.amqp, 'other')).channel.on('error', () => {});
+    const channel = await open();
+    await channel.assertQueue('in');
+    await channel.bindQueue('in', 'amq.topic', 'secret');
+    const definitions = await other.api.ok('GET', '/api/definitions/%2F');
+    await channel.deleteQueue('in');
+    await other.api.ok('POST', '/api/definitions/%2F', definitions);
+    await send(channel, 'amq.topic', 'secret');
+    assert.deepEqual(await drain(channel, 'in'), ['secret']);
+    const deny = (text: string) => {
+      server.answer = (question) => (question.includes(text) ? 'deny' : 'allow');
+      return other.api.ok('POST', '/api/operations/clear_auth_backend_cache', {});
+    };
+    await deny('resource=topic');
+    await assert.rejects((await open()).get('in'), /topic 'secret'/);
+    await deny('name=amq.topic');
+    assert.equal(await (await open()).get('in'), false);
   });
-}
-
-test('a preview judges a user whose bindings take more than one turn to check', async (t) => {
-  await prepare('many');
-  const { channel } = await channelOf(t, 'many');
-  await channel.assertQueue('many-in');
-  await channel.consume('many', () => {});
-  for (let index = 0; index < 300; index++) await channel.bindQueue('many-in', 'amq.topic', 'k'.repeat(240) + index);
-  const read = Array.from({ length: 40 }, (_, index) => `k+x${index}`).join('|');
-  assert.doesNotMatch(JSON.stringify(await previewTopics('many', read)), /consumers-end|cannot be checked/);
-});
-
-test('a preview asks about each binding of a consumed queue once, also if it takes several turns', async (t) => {
-  const count = 300;
-  await prepare('once');
-  const { channel } = await channelOf(t, 'once');
-  await channel.consume('once', () => {});
-  for (let index = 0; index < count; index++) await channel.bindQueue('once', 'amq.topic', 'k'.repeat(240) + index);
-  const { mock } = t.mock.method(UserRights.prototype, 'isTopicAllowed');
-  await previewTopics(
-    'once',
-    Array.from({ length: 40 }, (_, index) => `x${index}|`)
-      .join('')
-      .concat('\\d$'),
-  );
-  const previewed = (mock.calls.find(({ error }) => error instanceof Undecided) ?? assert.fail()).this;
-  const calls = mock.calls.filter((call) => call.this === previewed);
-  // Once for the queue, and once for the ways that lead on.
-  assert.equal(calls.filter(({ error }) => error === undefined).length, 2 * count);
-});
-
-test('declarations away from a withdrawn topic do not repeat the walk along its ways', async (t) => {
-  await userWith(api, 'aside', '.*');
-  const { channel } = await channelOf(t, 'aside');
-  await channel.assertQueue('aside', { deadLetterExchange: 'aside' });
-  await channel.bindQueue('aside', 'amq.topic', 'secret');
-  await limitTopics('aside', '^news');
-  const { mock } = t.mock.method(BindingsByUser.prototype, 'reachOfRefused');
-  for (const key of ['news.a', 'news.b', 'news.c']) {
-    const { queue } = await channel.assertQueue('');
-    await channel.bindQueue(queue, 'amq.topic', key);
-    await channel.get(queue);
-    await channel.deleteQueue(queue);
-  }
-  const reaches = mock.calls.filter((call) => call.arguments[0] === 'aside').map(({ result }) => result);
-  assert.ok(reaches.length >= 3);
-  assert.equal(new Set(reaches).size, 1);
 });

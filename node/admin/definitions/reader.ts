@@ -415,7 +415,8 @@ class DefinitionsReader implements ReadDefinitions {
         destination: this.fields.text(json, 'destination'),
         routingKey: this.fields.text(json, 'routing_key', ''),
         arguments: this.fields.arguments(json, !this.isBackup),
-        user: 'rmq-internal',
+        user: this.fields.text(json, 'user', 'rmq-internal'),
+        ...(this.fields.flag(json, 'external_user', false) && { isExternal: true }),
       },
     };
   }

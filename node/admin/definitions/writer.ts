@@ -4,7 +4,7 @@
  * The rows are immutable. They are collected at once and formatted in small pieces, so the result describes one moment
  * even if the caller waits between two pieces.
  */
-import { PREDECLARED_EXCHANGES } from '../../../cluster/metadata/apply-vhost.ts';
+import { PREDECLARED_EXCHANGES, SYSTEM_USER } from '../../../cluster/metadata/apply-vhost.ts';
 import { compareBindings, hasOrderedBindings } from '../../../cluster/metadata/binding-order.ts';
 import {
   type BindingDefinition,
@@ -186,6 +186,9 @@ class DurableTopology {
       destination_type: destinationKind,
       routing_key: row.routingKey,
       ...argumentMembers(row.arguments, true), // an unbind compares the types
+      // RabbitMQ ignores these two. The operator and an import are no users.
+      ...(row.user !== '' && row.user !== SYSTEM_USER && { user: row.user }),
+      ...(row.isExternal === true && { external_user: true }),
     };
   }
 }

@@ -4,6 +4,8 @@ export interface StepBinding {
   readonly kind: 'queue' | 'exchange';
   readonly destination: string;
   readonly routingKey: string;
+  /** Empty for the default exchange. */
+  readonly user: string;
 }
 
 /** A queue that a message reaches through the bindings, but that does not take it. */
@@ -15,6 +17,8 @@ export interface RouteStep {
   /** The first bindings that match. */
   readonly bindings: readonly StepBinding[];
   readonly matchCount: number;
+  /** The first bindings that would match, if they were not suspended. */
+  readonly suspended: readonly StepBinding[];
   /** Bindings of the exchange, whether they match or not. */
   readonly boundCount: number;
   /** The alternate exchange, if no binding matches and there is one. */

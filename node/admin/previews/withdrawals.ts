@@ -11,6 +11,7 @@ import { queuesEndingWith } from '../objects/ended-clients.ts';
 import type { ObjectParts } from '../objects/object-parts.ts';
 import { type DeletionContext, endedEffect } from './deletion-preview.ts';
 import { named, problem, warning } from './outcome.ts';
+import { previewSuspensions } from './suspensions.ts';
 
 /** A node with more of them counts as silent, because its answer must fit into one frame. */
 const READERS_MAX = 20_000;
@@ -80,6 +81,7 @@ export async function previewWithdrawals(user: string, vhost: string, context: D
     tags.length > 0 && warning('consumers-end', `Closes ${named(tags, 'consumer')}, of ${named(sources, 'queue')}.`),
     unknownCount > 0 && problem('unknown', `The consumers on ${count(unknownCount, 'node')} cannot be checked.`),
     endedEffect(ended),
+    ...(await previewSuspensions({ users: [user], vhost }, after, objects)),
   ];
   return { effects, dropped_messages: ended.count };
 }

@@ -279,7 +279,9 @@ const bindingNames = [
   'arguments',
 ] as const;
 
-export const bindingColumns: ColumnSet<BindingDefinition> = {
+export type BindingRow = BindingDefinition & { readonly isSuspended?: boolean };
+
+export const bindingColumns: ColumnSet<BindingRow> = {
   usual: bindingNames,
   columns: {
     source_name: (row) => row.source,
@@ -289,6 +291,8 @@ export const bindingColumns: ColumnSet<BindingDefinition> = {
     routing_key: (row) => row.routingKey,
     arguments: (row) => plainTable(row.arguments),
     vhost: (row) => row.vhost,
+    user: (row) => row.user,
+    suspended: (row) => row.isSuspended === true,
   },
 };
 

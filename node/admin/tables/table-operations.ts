@@ -22,6 +22,7 @@ import type {
 } from '../../broker/front-end/front-end.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import type { QueueStatus } from '../../broker/queue/queue.ts';
+import type { Topology } from '../../broker/topology/topology.ts';
 import { listedUser } from '../access/user-operations.ts';
 import { featureFlags } from '../feature-operations.ts';
 import type { PolicyNames } from '../objects/policy-names.ts';
@@ -30,6 +31,7 @@ import type { QueueRow } from '../objects/queue-row.ts';
 import type { QueueReplicas, ReplicaRows } from '../objects/replica-rows.ts';
 import type { Cell, LocalTables, QueueScope, SharedKind, Table, TableKind } from '../table.ts';
 import {
+  type BindingRow,
   bindingColumns,
   type ColumnSet,
   type ConsumerRow,
@@ -65,6 +67,7 @@ export interface TableParts {
   readonly nodeName: string;
   readonly view: MetadataView;
   readonly exchangeTypes: ExchangeTypes;
+  readonly topology: Pick<Topology, 'isSuspended'>;
   readonly finder: QueueFinder;
   readonly connections: ConnectionRegistry;
   readonly policies: PolicyNames;
@@ -204,10 +207,11 @@ export class BrokerTableOperations implements LocalTables {
     return vhost;
   }
 
-  private *bindings(vhost: string): Generator<BindingDefinition> {
+  private *bindings(vhost: string): Generator<BindingRow> {
     for (const queue of [...this.parts.view.queuesOf(vhost)]) yield defaultBinding(queue);
     for (const exchange of [...this.parts.view.exchangesOf(vhost)]) {
-      yield* [...this.parts.view.bindingsFrom(vhost, exchange.name)];
+      for (const row of [...this.parts.view.bindingsFrom(vhost, exchange.name)])
+        yield this.parts.topology.isSuspended(row) ? { ...row, isSuspended: true } : row;
     }
   }
 

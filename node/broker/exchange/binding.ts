@@ -63,17 +63,21 @@ export class QueueDestination {
 export type Destination = QueueDestination | Exchange;
 
 export class Binding {
-  readonly definition: BindingDefinition;
+  /** Replaced when another user takes the binding over. */
+  definition: BindingDefinition;
   readonly source: Exchange;
   readonly destination: Destination;
   /** Index in its bucket, or -1 if it is in none. */
   bucketIndex: number;
+  /** See `topology/suspensions.ts`. */
+  isSuspended: boolean;
 
   constructor(definition: BindingDefinition, source: Exchange, destination: Destination) {
     this.definition = definition;
     this.source = source;
     this.destination = destination;
     this.bucketIndex = -1;
+    this.isSuspended = false;
   }
 }
 

@@ -1,37 +1,26 @@
 /**
  * The rights that a queue needs besides its own permissions, because of the topics whose messages reach it.
  *
- * - A binding to a topic exchange, and any binding of a temporary queue, is a subscription of the user who has made it. That
- *   user reads the queue only while it could make the binding again. The bindings of other users need no right.
- * - For internal users, that holds wherever the messages of a topic go from there, also as dead letters. Tokens of one name
- *   can have different scopes, and a login server would have to be asked about every binding.
+ * - Each binding of a temporary queue is a subscription of the user who has made it. That user reads the queue only while
+ *   it could make the binding again. The bindings of other users need no right.
+ * - A lasting queue needs no right to its bindings, because a topic permission suspends them (`topology/suspensions.ts`).
+ *   A token or a login server cannot do that. Its user is refused instead, if it may read the exchange but not the topic.
  * - An MQTT session can subscribe to any topic at any time, and its client takes each routing key for a topic. MQTT checks
  *   the single subscriptions. In other protocols, the queue of a session therefore stands for all topics. Administrators
  *   are exempt, because they can give themselves any right, and their tokens often name no topics.
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
-import {
-  FILTER_ARGUMENT,
-  isSessionQueue,
-  memberOf,
-  sessionOfQueue,
-} from '../../../cluster/metadata/subscription-queue.ts';
-import { findField } from '../../../proto/amqp091/field-table.ts';
+import { hasFeature } from '../../../cluster/metadata/features.ts';
+import { isSessionQueue } from '../../../cluster/metadata/subscription-queue.ts';
 import { ANY_KEY, type PermissionKind } from '../../access/access.ts';
 import { isLoginOf } from '../../access/user-names.ts';
 import type { Refusal } from '../base/refusal.ts';
-import type { Binding, Destination } from '../exchange/binding.ts';
 import type { Identity, ReadTopic } from '../front-end/session.ts';
 import { explained, permissionRefusal, topicRefusal } from '../publishing/permissions.ts';
 import type { Queue } from '../queue/queue.ts';
-import type { BindingsByUser } from '../topology/bindings-by-user.ts';
-import { originAt } from '../topology/reach.ts';
 import type { SessionContext } from './session-context.ts';
 
-export interface RightsContext extends Pick<SessionContext, 'topology' | 'metadata' | 'sessionExchange'> {
-  /** A preview keeps the verdicts on its rights here, so that they do not replace the real ones. */
-  readonly previewed?: BindingsByUser | undefined;
-}
+export type RightsContext = Pick<SessionContext, 'topology' | 'metadata' | 'sessionExchange'>;
 
 /** Checks one permission, which may have to wait for a server. @throws Undecided */
 export type Question = () => Refusal | null;
@@ -69,7 +58,7 @@ export function sessionRefusal(
   return explained(refusal, `: queue '${name}' belongs to an MQTT session`);
 }
 
-/** Returns a question for each subscription of the user that leads to the queue, also through exchanges. */
+/** Returns a question for each binding of the queue that the user has made, and needs a right for. */
 export function* ownBindingQuestions(
   context: RightsContext,
   identity: Identity,
@@ -77,72 +66,37 @@ export function* ownBindingQuestions(
 ): Generator<Question> {
   if (identity.clientId !== undefined) return; // MQTT checks its subscriptions, which have a client id and a filter
   const { view } = context.metadata;
-  const exchanges = context.topology.vhosts.get(identity.vhost)?.exchanges;
   const isTemporary = queue.isExclusive || queue.isAutoDelete;
-  const sources = new Set<string>();
-  function* into(kind: 'queue' | 'exchange', name: string): Generator<Question> {
-    for (const binding of [...view.bindingsTo(identity.vhost, kind, name)]) {
-      if (!isLoginOf(binding.user, identity)) continue;
-      sources.add(binding.source);
-      if (!isTemporary && exchanges?.get(binding.source)?.type.hasTopicPermissions !== true) continue;
-      yield () =>
-        explained(bindingRefusal(context, identity, binding), `, whose binding leads to queue '${queue.name}'`);
-    }
+  // Until the feature is enabled, a node of the previous release may still route through a suspended binding.
+  if (!isTemporary && identity.rights.isExternal !== true && hasFeature(view, 'binding_takeovers')) return;
+  const refusalOf = isTemporary ? bindingRefusal : withheldTopicRefusal;
+  for (const binding of [...view.bindingsTo(identity.vhost, 'queue', queue.name)]) {
+    if (!isLoginOf(binding.user, identity)) continue;
+    yield () => explained(refusalOf(context, identity, binding), `, whose binding leads to queue '${queue.name}'`);
   }
-  yield* into('queue', queue.name);
-  for (const source of sources) yield* into('exchange', source);
-  yield () => reachedRefusal(context, identity, 'queue', queue.name);
 }
 
-/**
- * Checks a new way out of a queue or an exchange. It could lead a withdrawn topic to a consumer that is already running.
- * @throws Refusal access-refused, Undecided
- */
-export function checkWayOnward(...question: Parameters<typeof reachedRefusal>): void {
-  const refusal = reachedRefusal(...question);
-  if (refusal !== null) throw refusal;
-}
-
-/** Returns the refusal of a topic binding that the user could not make again, if its messages can get there. See `originAt`. */
-function reachedRefusal(
-  context: RightsContext,
+/** Returns the refusal if the user could not make a binding. @throws Undecided */
+export function bindingRefusal(
+  { topology }: Pick<RightsContext, 'topology'>,
   identity: Identity,
-  kind: Destination['kind'],
-  name: string,
-  bindingKey?: string,
+  read: ReadTopic,
 ): Refusal | null {
-  const { readingId } = identity.rights;
-  if (readingId === undefined || identity.clientId !== undefined) return null;
-  const isAllowed = (binding: Binding): boolean => subscriptionRefusal(context, identity, binding) === null;
-  const vhost = context.topology.vhosts.get(identity.vhost);
-  if (vhost === undefined) return null;
-  const bindings = context.previewed ?? vhost.topicBindings;
-  const reach = bindings.reachOfRefused(identity.user, readingId, isAllowed);
-  const origin = reach && originAt(vhost, reach, kind, name, bindingKey);
-  if (origin === null) return null;
-  const { destinationKind, destination } = origin.definition;
-  const way = `, whose binding to ${destinationKind} '${destination}' leads on to ${kind} '${name}'`;
-  return explained(subscriptionRefusal(context, identity, origin), way);
-}
-
-/** Judges the subscription of an MQTT session as MQTT does, with its client id and its filter. */
-function subscriptionRefusal(context: RightsContext, identity: Identity, { definition }: Binding): Refusal | null {
-  const { source, routingKey, destinationKind, destination } = definition;
-  const isOfSession = source === context.sessionExchange && destinationKind === 'queue' && isSessionQueue(destination);
-  const clientId = isOfSession ? (sessionOfQueue(destination)?.clientId ?? memberOf(definition)) : null;
-  if (clientId === null) return bindingRefusal(context, identity, definition);
-  const filter = findField(definition.arguments, FILTER_ARGUMENT);
-  const topic = filter?.t === 'S' ? filter.v : null;
-  return bindingRefusal(context, { ...identity, clientId }, { source, routingKey, topic });
-}
-
-export function bindingRefusal({ topology }: RightsContext, identity: Identity, read: ReadTopic): Refusal | null {
   const exchange = topology.vhosts.get(identity.vhost)?.exchanges.get(read.source);
   if (exchange === undefined) return null;
   return (
     permissionRefusal(identity, 'read', 'exchange', read.source) ??
     topicRefusal(identity, 'read', exchange, read.routingKey, read.topic)
   );
+}
+
+/** Returns the refusal if the user may read the exchange of a binding, but not its topic. @throws Undecided */
+function withheldTopicRefusal({ topology }: RightsContext, identity: Identity, read: ReadTopic): Refusal | null {
+  const exchange = topology.vhosts.get(identity.vhost)?.exchanges.get(read.source);
+  if (exchange?.type.hasTopicPermissions !== true) return null;
+  const refusal = permissionRefusal(identity, 'read', 'exchange', read.source);
+  if (refusal !== null) return refusal.kind === 'access-refused' ? null : refusal;
+  return topicRefusal(identity, 'read', exchange, read.routingKey);
 }
 
 /** Returns a question for the first refusal. If it had to wait, it continues where it stopped. */

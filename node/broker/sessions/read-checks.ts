@@ -55,13 +55,12 @@ export function* judgeReaders(
   clients: Iterable<WatchedClient>,
   login: Pick<Identity, 'user' | 'vhost' | 'rights'>,
 ): Generator<{ readonly identity: Identity; readonly reader: Reader; isRefused(): boolean }> {
-  const previewed = context.topology.vhosts.get(login.vhost)?.topicBindings.copyOf(login.user);
   for (const { connection, readers } of [...clients]) {
     const identity = connection?.identity;
-    if (identity?.user !== login.user || identity.vhost !== login.vhost || identity.rights.guards !== undefined)
+    if (identity?.user !== login.user || identity.vhost !== login.vhost || identity.rights.isExternal === true)
       continue;
     for (const reader of [...readers.values()]) {
-      const ask = joined(questionsOf({ ...context, previewed }, { ...identity, ...login }, reader));
+      const ask = joined(questionsOf(context, { ...identity, ...login }, reader));
       yield { identity, reader, isRefused: () => ask() !== null };
     }
   }

@@ -22,7 +22,7 @@ import { BEHAVIOUR_ROW_KEY } from '../../../cluster/metadata/quorum-behaviour.ts
 import type { MetadataListener, MetadataView } from '../../../cluster/metadata-client.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
 import { hasMovableWork } from '../calls/movable-work.ts';
-import { Binding, type Destination, QueueDestination } from '../exchange/binding.ts';
+import { Binding, QueueDestination } from '../exchange/binding.ts';
 import { DefaultTable } from '../exchange/default-exchange.ts';
 import { type BindingTable, Exchange, type ExchangeType } from '../exchange/exchange.ts';
 import type { ExchangeTypes } from '../exchange/registry.ts';
@@ -31,9 +31,10 @@ import type { ReplyDirectory } from '../front-end/reply-to.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import type { EffectivePolicy } from '../queue/settings/arguments.ts';
 import { alternateExchangeOf, type Policies } from './policies.ts';
+import { bindingsUnder, type SuspensionParts, Suspensions } from './suspensions.ts';
 import { Vhost } from './vhost.ts';
 
-export interface TopologyParts {
+export interface TopologyParts extends SuspensionParts {
   readonly nodeId: string;
   readonly exchangeTypes: ExchangeTypes;
   readonly policies: Policies;
@@ -41,8 +42,6 @@ export interface TopologyParts {
   makeQueue(definition: QueueDefinition, policy: EffectivePolicy): LiveQueue;
   /** Returns the replacement for a local queue that becomes replicated. Returns null if the queue object stays. */
   successorOf(queue: LiveQueue, definition: QueueDefinition, policy: EffectivePolicy): LiveQueue | null;
-  /** Base of the seeds for `ExchangeType.createTable`. */
-  readonly seed: number;
 }
 
 /** Creating a queue takes as long as creating this many bindings. */
@@ -53,8 +52,8 @@ export class Topology implements MetadataListener {
   readonly queuesById = new Map<number, QueueDestination>();
   private readonly view: MetadataView;
   private readonly parts: TopologyParts;
+  private readonly suspensions: Suspensions;
   private currentGeneration = 1;
-  private reroutedGeneration = 1;
   private createdTables = 0;
   private readonly starting: LiveQueue[] = [];
   private readonly ending: LiveQueue[] = [];
@@ -62,6 +61,7 @@ export class Topology implements MetadataListener {
   constructor(view: MetadataView, parts: TopologyParts) {
     this.view = view;
     this.parts = parts;
+    this.suspensions = new Suspensions(parts, () => this.expireRoutes());
     parts.exchangeTypes.subscribe((name) => name !== null && this.replaceType(name));
     parts.exchangeTypes.policyOf = (definition) => {
       const live = this.vhosts.get(definition.vhost)?.exchanges.get(definition.name);
@@ -76,6 +76,12 @@ export class Topology implements MetadataListener {
   /** Increases with every change that can invalidate a cached route. */
   get generation(): number {
     return this.currentGeneration;
+  }
+
+  isSuspended(binding: BindingDefinition): boolean {
+    const vhost = this.vhosts.get(binding.vhost);
+    if (vhost?.exchanges.get(binding.source)?.suspendedTable == null) return false;
+    return vhost.bindings.get(bindingKey(binding))?.isSuspended === true;
   }
 
   /** Invalidates all cached routes, after a change outside the metadata such as external permissions or a trace. */
@@ -120,16 +126,10 @@ export class Topology implements MetadataListener {
       policyVhosts ??= new Set();
       policyVhosts.add((change.after ?? change.before)!.vhost);
     }
+    this.suspensions.flush();
     if (isRoutingChanged) this.currentGeneration++;
     this.startAndEnd();
     if (policyVhosts !== null) for (const name of policyVhosts) this.refreshLater(name);
-  }
-
-  /** Returns the users with a topic binding that they could not make again, if its way may have changed since the last call. */
-  takeReroutedUsers(): Iterable<string> {
-    if (this.reroutedGeneration === this.currentGeneration) return [];
-    this.reroutedGeneration = this.currentGeneration;
-    return this.vhosts.values().flatMap(({ topicBindings }) => topicBindings.refusedUsers());
   }
 
   /** Gives a queue its current policy. */
@@ -138,7 +138,7 @@ export class Topology implements MetadataListener {
     queue.onDefinition(definition, this.parts.policies.ofQueue(definition));
     const { deadLetterExchange, deadLetterRoutingKey } = queue.settings;
     if (deadLetterExchange !== settings.deadLetterExchange || deadLetterRoutingKey !== settings.deadLetterRoutingKey)
-      this.onWaysChanged('queue', definition);
+      this.currentGeneration++;
   }
 
   refreshExchange(exchange: Exchange): void {
@@ -146,11 +146,6 @@ export class Topology implements MetadataListener {
     if (JSON.stringify(policy) === JSON.stringify(exchange.policy)) return;
     exchange.policy = policy;
     exchange.alternateExchange = alternateExchangeOf(exchange.definition, policy);
-    this.onWaysChanged('exchange', exchange.definition);
-  }
-
-  private onWaysChanged(kind: Destination['kind'], { vhost, name }: QueueDefinition | ExchangeDefinition): void {
-    this.vhosts.get(vhost)?.topicBindings.onWaysChanged(kind, name);
     this.currentGeneration++;
   }
 
@@ -169,20 +164,24 @@ export class Topology implements MetadataListener {
       case 'exchanges':
         if (change.before !== null) this.removeExchange(change.before, change.after);
         if (change.after !== null) this.addExchange(change.after);
-        this.onWaysChanged('exchange', (change.after ?? change.before)!);
         return true;
       case 'queues':
         if (change.before !== null && change.before.id !== change.after?.id) this.removeQueue(change.before);
         if (change.after !== null) this.putQueue(change.after);
-        this.onWaysChanged('queue', (change.after ?? change.before)!);
         return true;
       case 'bindings':
+        if (change.after !== null && this.takeOver(change.key, change.after)) return true;
         if (change.before !== null) this.removeBinding(change.key, change.before);
         if (change.after !== null) this.addBinding(change.key, change.after);
         return true;
+      case 'topicPermissions': {
+        const { vhost, user, exchange } = (change.after ?? change.before)!;
+        const source = this.vhosts.get(vhost)?.exchanges.get(exchange);
+        if (source !== undefined) this.suspensions.checkLater(bindingsUnder(source, [user]));
+        return true;
+      }
       case 'users':
       case 'permissions':
-      case 'topicPermissions':
       case 'policies':
       case 'operatorPolicies':
         return true;
@@ -235,7 +234,11 @@ export class Topology implements MetadataListener {
         if (exchange.definition.type === name) exchange.type = type;
         else if (exchange.type.hasBase !== true) continue;
         exchange.table = this.createTable(exchange.type, exchange.definition);
-        for (const binding of exchange.bindingsFrom) exchange.table.add(binding);
+        exchange.suspendedTable = null;
+        for (const binding of exchange.bindingsFrom) {
+          binding.bucketIndex = -1; // its bucket ends with the former table
+          this.suspensions.add(binding);
+        }
       }
     }
     this.currentGeneration++;
@@ -315,13 +318,20 @@ export class Topology implements MetadataListener {
     }
     if (definition.source === '' || (destination.kind === 'exchange' && definition.destination === '')) return;
     const binding = new Binding(definition, source, destination);
-    source.table.add(binding);
+    this.suspensions.add(binding);
     source.bindingsFrom.add(binding);
     source.bindingOrder = Math.max(source.bindingOrder, binding.definition.order ?? 0);
     destination.bindingsTo.add(binding);
     if (destination.kind === 'queue') destination.countBinding(definition, 1);
     vhost.bindings.set(key, binding);
-    vhost.topicBindings.add(binding);
+  }
+
+  /** Gives a live binding its new user, if there is one. The object stays, because tasks refer to it. */
+  private takeOver(key: string, definition: BindingDefinition): boolean {
+    const binding = this.vhosts.get(definition.vhost)?.bindings.get(key);
+    if (binding === undefined || binding.definition.order !== definition.order) return false;
+    this.suspensions.changeUser(binding, definition);
+    return true;
   }
 
   /** Retries the bindings whose exchange or queue was missing. */
@@ -338,8 +348,7 @@ export class Topology implements MetadataListener {
     const binding = vhost?.bindings.get(key);
     if (vhost === undefined || binding === undefined) return;
     vhost.bindings.delete(key);
-    vhost.topicBindings.delete(binding);
-    binding.source.table.remove(binding);
+    this.suspensions.remove(binding);
     binding.source.bindingsFrom.delete(binding);
     binding.destination.bindingsTo.delete(binding);
     if (binding.destination.kind === 'queue') binding.destination.countBinding(binding.definition, -1);

@@ -5,7 +5,6 @@ import type { Message } from '../../../proto/entry/message.ts';
 import type { Binding, QueueDestination } from '../exchange/binding.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import type { Identity } from '../front-end/session.ts';
-import { BindingsByUser } from './bindings-by-user.ts';
 
 export interface TracedMessage {
   readonly type: 'published' | 'received';
@@ -34,7 +33,6 @@ export class Vhost {
   readonly bindings = new Map<string, Binding>();
   /** Bindings whose exchange or queue is missing, by the same key. They occur only in damaged metadata. */
   readonly danglingBindings = new Map<string, BindingDefinition>();
-  readonly topicBindings: BindingsByUser = new BindingsByUser(this);
   /** Readers of the firehose on this node. Call `Topology.expireRoutes` after a change. */
   taps: readonly FirehoseTap[] = [];
 

@@ -127,6 +127,7 @@ async function verifiedClaims(text: string, server: ResourceServer, options: JWT
 
 /** The rights of one connection. They change when it renews its token. */
 class TokenRights implements Rights {
+  readonly isExternal = true;
   private readonly backend: Oauth2Backend;
   private token: Token;
   /** Repeats a renewal whose key could not be downloaded. The old token is in force meanwhile. */

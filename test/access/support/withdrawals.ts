@@ -1,13 +1,13 @@
 /** A node with all protocols, and the steps that tests of withdrawn rights share. */
 import { after, type TestContext } from 'node:test';
 import amqp from 'amqplib';
-import { startApiNode } from '../../plugins/management/support/api.ts';
 import { userWith } from '../../plugins/mqtt/support/sessions.ts';
+import { startStompNode } from '../../support/stomp/node.ts';
 
 export const host = '127.0.0.1';
 
 export async function startWithdrawals() {
-  const { api, node } = await startApiNode({ after }, { mqtt: true, stomp: true, stream: true });
+  const { api, node, parts } = await startStompNode({ after }, { mqtt: true, stream: true });
   const { ports } = node;
 
   async function channelOf(t: TestContext, username: string, port = ports.amqp, password = 'pw') {
@@ -35,5 +35,5 @@ export async function startWithdrawals() {
   const limitTopics = (user: string, read: string) =>
     api.ok('PUT', `/api/topic-permissions/%2F/${user}`, { exchange: 'amq.topic', write: '', read });
 
-  return { api, ports, channelOf, publish, prepare, limitTopics };
+  return { api, parts, ports, channelOf, publish, prepare, limitTopics };
 }

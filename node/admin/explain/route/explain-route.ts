@@ -10,6 +10,7 @@ import type { ClosedQueue, RouteStep, RouteWalk } from '../walk-types.ts';
 import { alternateMissing } from './explain-exchange.ts';
 import { describeNear, type NearBinding } from './near-binding.ts';
 import { storingSteps } from './route-walk.ts';
+import { suspendedBindings } from './suspended-bindings.ts';
 
 /** A binding that leads to the queue that the user expected. */
 export interface ExpectedBinding {
@@ -58,6 +59,7 @@ export function explainRoute(route: RouteState): Explanation {
           ...storingSteps(walk).map(stored),
           expected(route),
           result(route),
+          suspendedBindings(walk),
           nearlyBound(route),
           ...walk.steps.map(alternate),
           ...route.ofTasks,
@@ -155,6 +157,7 @@ function adviceForUnroutable({ walk, exchange, routingKey, knownKeys }: RouteSta
   const hint = similar === null ? '' : ` Did you mean '${similar}'?`;
   if (exchange === '')
     return `The default exchange delivers to the queue whose name is the routing key, and there is none.${hint}`;
+  if (walk.steps.some(({ suspended }) => suspended.length > 0)) return 'Take over a suspended binding that matches.';
   const [first, ...later] = walk.steps;
   if ((first?.matchCount ?? 0) > 0) {
     return `Bind a queue to one of the exchanges that it reaches: ${names(later.map((step) => step.exchange))}.`;
@@ -175,7 +178,8 @@ function describeStep(step: RouteStep): string {
     return bindings.length === 0 ? `${where}: no queue has this name` : `${where}: queue '${bindings[0]!.destination}'`;
   if (step.isLeftToTask) return `${where}: its task chooses among ${count(boundCount, 'binding')}`;
   if (matchCount === 0) {
-    const none = `${where}: none of ${count(boundCount, 'binding')} matches`;
+    const unless = step.suspended.length > 0 ? ', except suspended ones' : '';
+    const none = `${where}: none of ${count(boundCount, 'binding')} matches${unless}`;
     return other === null ? none : `${none}, so the message goes to the alternate exchange '${other}'`;
   }
   const shown = bindings
@@ -207,7 +211,7 @@ function expected(route: RouteState): Finding | null {
     return problem('not-bound', `${text} The queue has no bindings.`, [], `Bind it to ${exchangeText(exchange)}.`);
   }
   if (isOpenEnded(walk)) return note('may-reach-queue', `Queue '${queue}' can get the message only through the task.`);
-  const evidence = bindings.slice(0, 20).map((binding) => whyNot(route, binding));
+  const evidence = bindings.slice(0, 20).map((binding) => whyNot(route, queue, binding));
   return problem(
     'misses-queue',
     text,
@@ -216,11 +220,13 @@ function expected(route: RouteState): Finding | null {
   );
 }
 
-function whyNot({ walk, routingKey, headers }: RouteState, binding: ExpectedBinding): string {
+function whyNot({ walk, routingKey, headers }: RouteState, queue: string, binding: ExpectedBinding): string {
   const { exchange, exchangeType } = binding;
   const bound = `bound to exchange '${exchange}' with key '${binding.routingKey}'`;
-  if (!walk.steps.some((step) => step.exchange === exchange))
-    return `${bound}: the message does not come to that exchange`;
+  const step = walk.steps.find((one) => one.exchange === exchange);
+  if (step === undefined) return `${bound}: the message does not come to that exchange`;
+  const suspended = step.suspended.find((one) => one.destination === queue && one.routingKey === binding.routingKey);
+  if (suspended !== undefined) return `${bound}, which a topic permission of user '${suspended.user}' suspends`;
   if (exchangeType === 'headers') {
     return `bound to exchange '${exchange}' with headers ${JSON.stringify(binding.headers)}, which do not match ${JSON.stringify(headers)}`;
   }

@@ -51,7 +51,8 @@ class Recorder extends Matches {
     this.taken.add(binding);
     this.found++;
     const { destination, definition } = binding;
-    this.record({ kind: destination.kind, destination: definition.destination, routingKey: definition.routingKey });
+    const { routingKey, user } = definition;
+    this.record({ kind: destination.kind, destination: definition.destination, routingKey, user });
     if (destination.kind === 'queue') this.queueNames.add(definition.destination);
     else this.nextExchanges.push(destination);
   }
@@ -59,7 +60,7 @@ class Recorder extends Matches {
   /** Called by the default exchange, which has no bindings. */
   override takeQueue({ queue }: QueueDestination): void {
     const { name } = queue.definition;
-    this.record({ kind: 'queue', destination: name, routingKey: name });
+    this.record({ kind: 'queue', destination: name, routingKey: name, user: '' });
     this.queueNames.add(name);
   }
 
@@ -102,6 +103,7 @@ export function walkRoute(vhost: Vhost, first: Exchange, routingKey: string, mes
       type: exchange.definition.type,
       bindings: recorder.recorded,
       matchCount: recorder.fault === null ? recorder.found : 0,
+      suspended: suspendedFor(exchange, routingKey, message),
       boundCount: exchange.bindingsFrom.size,
       alternate,
       isAlternateMissing: alternate !== null && next === undefined,
@@ -113,6 +115,14 @@ export function walkRoute(vhost: Vhost, first: Exchange, routingKey: string, mes
     if (step.stored !== null && !step.isLeftToTask) steps[i] = { ...step, stored: 'unless-mandatory' };
   }
   return { steps, queues: fault === null ? [...queues] : [], isRandom, fault, isRefused };
+}
+
+function suspendedFor(exchange: Exchange, routingKey: string, message: Message | null): readonly StepBinding[] {
+  if (exchange.suspendedTable === null) return [];
+  const recorder = new Recorder();
+  recorder.begin(exchange, message);
+  recorder.askTable(exchange.suspendedTable, routingKey, message?.extraRoutingKeys ?? []);
+  return recorder.recorded;
 }
 
 /** Returns the steps whose exchange stores the message or a copy. Such a message counts as routed. */

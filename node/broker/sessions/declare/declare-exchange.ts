@@ -15,7 +15,6 @@ import type { DeclareExchange, Identity } from '../../front-end/session.ts';
 import { checkAnyPermission, checkPermission, checkWayInto } from '../../publishing/permissions.ts';
 import type { Vhost } from '../../topology/vhost.ts';
 import { exchangeLimitProblem } from '../node-limits.ts';
-import { checkWayOnward } from '../queue-rights.ts';
 import { propose, type SessionContext, vhostOf } from '../session-context.ts';
 
 const ALTERNATE = 'alternate-exchange';
@@ -52,7 +51,7 @@ export async function declareExchange(
   }
   if (existing === null) {
     checkNotReserved('exchange', name);
-    checkAlternate(context, identity, vhost, name, request.arguments);
+    checkAlternate(identity, vhost, name, request.arguments);
   }
   const definition: ExchangeDefinition = {
     vhost: identity.vhost,
@@ -152,19 +151,12 @@ function withType(value: FieldValue | null): string {
 }
 
 /** Checks the type of the `alternate-exchange` argument and the permissions (behaviours 52, 143). @throws Refusal */
-function checkAlternate(
-  context: SessionContext,
-  identity: Identity,
-  vhost: Vhost,
-  name: string,
-  table: FieldTable,
-): void {
+function checkAlternate(identity: Identity, vhost: Vhost, name: string, table: FieldTable): void {
   const alternate = alternateOf(name, identity.vhost, table);
   if (alternate === null) return;
   checkPermission(identity, 'read', 'exchange', name);
   checkPermission(identity, 'write', 'exchange', alternate);
   checkWayInto(identity, vhost.exchanges.get(alternate), null);
-  checkWayOnward(context, identity, 'exchange', name);
 }
 
 /** Returns the `alternate-exchange` argument, or null. @throws Refusal if it is not a string */

@@ -27,7 +27,7 @@ import {
 } from '../../queue/settings/arguments.ts';
 import type { Vhost } from '../../topology/vhost.ts';
 import { queueLimitProblem } from '../node-limits.ts';
-import { checkQueuePermission, checkWayOnward } from '../queue-rights.ts';
+import { checkQueuePermission } from '../queue-rights.ts';
 import { propose, type SessionContext, vhostOf } from '../session-context.ts';
 import { DoubtfulLock, fateOf } from './ended-queue.ts';
 
@@ -305,7 +305,6 @@ function checkNew(
     checkPermission(identity, 'write', 'exchange', deadLetterExchange.v);
     const key = findField(request.arguments, 'x-dead-letter-routing-key');
     checkWayInto(identity, vhost.exchanges.get(deadLetterExchange.v), key?.t === 'S' ? key.v : null);
-    checkWayOnward(context, identity, 'queue', name);
   }
   checkQueueArguments(name, vhost.name, type, propertiesOf(request), definition.arguments);
   checkWorkArguments(name, vhost.name, definition.arguments);

@@ -6,9 +6,12 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type MqttSessionRecord, rowKey } from '../../../../cluster/metadata/definitions.ts';
+import { subscriberOf } from '../../../../cluster/metadata/subscription-queue.ts';
 import { whenDecided } from '../../../access/access.ts';
+import { isLoginOf } from '../../../access/user-names.ts';
 import { Refusal } from '../../../broker/base/refusal.ts';
 import { checkPermission } from '../../../broker/publishing/permissions.ts';
+import { bindingRefusal } from '../../../broker/sessions/queue-rights.ts';
 import type { SessionClient, SessionEnding, SessionRequest, SubscriptionRequest } from '../interfaces/sessions.ts';
 import { ATTEMPTS_MAX, type SessionsContext } from './context.ts';
 import type { Locks } from './locks.ts';
@@ -86,6 +89,7 @@ export class ConnectedSession {
     await whenDecided(() => checkQueues(services, request));
     try {
       await checkLeftMessages(services, request);
+      await checkOtherBindings(services, request);
       if (!request.isCleanStart && mayBeResumed(services, request)) await loadSubscriptions(services, request);
       else await checkEnding(services, request);
     } catch (error) {
@@ -257,6 +261,27 @@ async function checkEnding(context: SessionsContext, request: SessionRequest): P
     if (subscription.binding.user === request.broker.identity.user) continue;
     await whenDecided(() => checkReadable(request, subscription));
     if (++count % SUBSCRIPTIONS_PER_TURN === 0) await nextTurn();
+  }
+}
+
+/**
+ * Refuses a user who would take over a session with a binding that it could not make, such as one of an operator from
+ * another exchange. The user of the session needs no right to such a binding.
+ * @throws Refusal access-refused
+ */
+async function checkOtherBindings(context: SessionsContext, request: SessionRequest): Promise<void> {
+  const { identity } = request.broker;
+  const queues = queuesOf(context, request);
+  const bindings = queues.flatMap(({ vhost, name }) => [...context.metadata.view.bindingsTo(vhost, 'queue', name)]);
+  const subscriptions = bindings.filter(({ source }) => source === context.exchange);
+  const others = bindings.filter((binding) => binding.source !== context.exchange || subscriberOf(binding) === null);
+  // Until a client has subscribed, the session also belongs to the user who has declared its queues.
+  const owned = others.length < bindings.length ? subscriptions : [...subscriptions, ...queues];
+  if (owned.some(({ user }) => isLoginOf(user, identity))) return;
+  for (const [index, binding] of others.entries()) {
+    const refusal = await whenDecided(() => bindingRefusal(context.broker, identity, binding));
+    if (refusal !== null) throw refusal;
+    if ((index + 1) % SUBSCRIPTIONS_PER_TURN === 0) await nextTurn();
   }
 }
 

@@ -11,7 +11,7 @@ import type { TopicMapping } from '../mapping/topic-mapping.ts';
 import type { RetainedStore } from '../retained/retained-store.ts';
 
 export interface SessionsContext {
-  readonly broker: Pick<Broker, 'clock' | 'openDeclaringSession'>;
+  readonly broker: Pick<Broker, 'clock' | 'openDeclaringSession' | 'topology'>;
   readonly access: Pick<OpenAccess, 'isDeleted'>;
   readonly metadata: MetadataClient;
   readonly nodeId: string;

@@ -3,12 +3,14 @@
  * bindings. A session creates it with its first subscription. All methods reject with a `Refusal`.
  */
 
+import { takeoverCommands } from '../../../../cluster/metadata/apply-binding.ts';
 import type { Command } from '../../../../cluster/metadata/commands.ts';
 import { type QueueDefinition, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { bindingKey } from '../../../../cluster/metadata/keys.ts';
 import { sessionQueueName } from '../../../../cluster/metadata/mqtt/apply-session.ts';
 import { LazyMap, LazySet } from '../../../../proto/base/collections/lazy-map.ts';
 import { whenDecided } from '../../../access/access.ts';
+import { boundBy, isBoundBy } from '../../../access/user-names.ts';
 import { Refusal } from '../../../broker/base/refusal.ts';
 import { filterOf } from '../../../broker/exchange/mqtt/filters.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';
@@ -68,15 +70,14 @@ export class Subscriber {
     await this.adopt().catch(ignoreRefusal); // the next connection tries again
   }
 
-  /** Makes this user the author of the subscriptions, so that the session does not count as abandoned with a former user. */
+  /** Takes the subscriptions over, so that neither the deletion nor the topic permission of a former user affects them. */
   private async adopt(): Promise<void> {
-    const { user } = this.request.broker.identity;
-    const foreign = [...this.table.values()].filter(({ binding }) => binding.user !== user);
+    const { identity } = this.request.broker;
+    const foreign = [...this.table.values()].filter(({ binding }) => !isBoundBy(identity, binding));
     while (foreign.length > 0) {
-      const commands = foreign.splice(-ADOPTED_AT_ONCE).flatMap(({ binding }): Command[] => [
-        { type: 'delete-binding', binding },
-        { type: 'declare-binding', binding: { ...binding, user } },
-      ]);
+      const commands = foreign
+        .splice(-ADOPTED_AT_ONCE)
+        .flatMap(({ binding }) => takeoverCommands(this.context.metadata.view, boundBy(identity, binding)));
       await propose(this.context, { type: 'batch', commands });
     }
   }

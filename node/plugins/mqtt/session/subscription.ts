@@ -17,6 +17,7 @@ import {
 import { type FieldTable, findField } from '../../../../proto/amqp091/field-table.ts';
 import { resourceText } from '../../../../proto/base/text/resource-text.ts';
 import { filterProblem, splitSharedFilter } from '../../../../proto/mqtt/topics.ts';
+import { boundBy } from '../../../access/user-names.ts';
 import { accessRefused, Refusal } from '../../../broker/base/refusal.ts';
 import type { ReadTopic } from '../../../broker/front-end/session.ts';
 import { checkPermission } from '../../../broker/publishing/permissions.ts';
@@ -58,9 +59,10 @@ export function newSubscription(
   if (request.isRetainAsPublished) table.push([RETAIN_AS_PUBLISHED_ARGUMENT, { t: 't', v: true }]);
   if (request.identifier !== 0) table.push([IDENTIFIER_ARGUMENT, { t: 'I', v: request.identifier }]);
   if (shareName !== null) table.push([MEMBER_ARGUMENT, { t: 'S', v: clientId }]);
-  const { vhost, user } = broker.identity;
+  const { identity } = broker;
+  const ends = { vhost: identity.vhost, source: exchange, destinationKind: 'queue', destination } as const;
   return subscriptionOf(
-    { vhost, source: exchange, destinationKind: 'queue', destination, routingKey, arguments: table, user },
+    boundBy(identity, { ...ends, routingKey, arguments: table }),
     shareName === null ? ownKind : 'shared',
   );
 }

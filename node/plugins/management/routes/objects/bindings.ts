@@ -49,7 +49,8 @@ export const bindingRoutes: readonly Route[] = [
   ),
   bindingList(BETWEEN, 'Lists the bindings from an exchange to a queue (dtype q) or an exchange (e).', bindingsBetween),
   route('POST', BETWEEN, 'management', {
-    summary: 'Creates a binding. Needs the read permission on the source and write on the destination.',
+    summary:
+      'Creates a binding, or takes it over. Needs the read permission on the source and write on the destination.',
     body: {
       routing_key: { type: 'string', text: 'The routing key or pattern. Default: empty.' },
       arguments: { type: 'object', text: 'Arguments such as x-match.' },
@@ -58,10 +59,12 @@ export const bindingRoutes: readonly Route[] = [
   }),
   route('GET', `${BETWEEN}/:props`, 'management', {
     summary: 'Returns the binding whose properties_key is props.',
-    handle: (request, operations) => objectAnswer(bindingObject(bindingOf(request, operations)), request.query),
+    handle: (request, operations) =>
+      objectAnswer(bindingObject(bindingOf(request, operations), operations), request.query),
   }),
   route('DELETE', `${BETWEEN}/:props`, 'management', {
-    summary: 'Deletes the binding whose properties_key is props. Needs the same permissions as its creation.',
+    summary:
+      'Deletes the binding whose properties_key is props. Needs the same permissions as its creation, except for its own user.',
     handle: changing((changes, request, operations) => changes.unbind(bindingOf(request, operations))),
   }),
 ];
@@ -77,7 +80,7 @@ function bindingList(
         rows: await new Slices().sorted(await find(request, operations), compareBindings),
         nameOf: ({ source }) => source,
         valueOf: () => undefined,
-        complete: (bindings) => bindings.map(bindingObject),
+        complete: (bindings) => bindings.map((binding) => bindingObject(binding, operations)),
       },
       withoutPaging(request.query),
     );
@@ -127,7 +130,7 @@ function endsOf({ params: { vhost = '', source, dtype, destination = '' } }: Api
   throw badRequest('destination type: expected q for a queue or e for an exchange');
 }
 
-function bindingObject(binding: BindingDefinition): JsonObject {
+function bindingObject(binding: BindingDefinition, { objects }: BrokerOperations): JsonObject {
   return {
     source: binding.source,
     vhost: binding.vhost,
@@ -136,6 +139,8 @@ function bindingObject(binding: BindingDefinition): JsonObject {
     routing_key: binding.routingKey,
     arguments: plainTable(binding.arguments),
     properties_key: propertiesKey(binding),
+    user: binding.user,
+    suspended: objects.parts.broker.topology.isSuspended(binding),
   };
 }
 

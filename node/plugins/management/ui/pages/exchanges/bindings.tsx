@@ -12,6 +12,7 @@ import { type Column, Table } from '../../components/table.tsx';
 import { Badge, Facts, Name, Pairs } from '../../components/text.tsx';
 import { bindingRefusal, refusalOf } from '../../findings/permissions.ts';
 import { formatCount, plural } from '../../format.ts';
+import { currentUser } from '../../state/user.ts';
 import { KINDS, type Kind, type Named, NameField, NameLink, pathOf } from './names.tsx';
 
 interface Ends {
@@ -25,6 +26,8 @@ export interface Binding extends Ends {
   readonly routing_key: string;
   readonly arguments: object;
   readonly properties_key: string;
+  readonly user: string;
+  readonly suspended: boolean;
 }
 
 interface BindingsProps extends Named {
@@ -60,6 +63,20 @@ const DETAILS: readonly Column<Binding>[] = [
           </code>
         )}
         <Pairs of={binding.arguments} />
+      </>
+    ),
+  },
+  {
+    title: 'User',
+    isWrapped: true,
+    cell: ({ user, suspended }) => (
+      <>
+        {user && <Name text={user} />}{' '}
+        {suspended && (
+          <Badge tone="warn" title="It routes nothing, because a topic permission of this user refuses its key.">
+            suspended
+          </Badge>
+        )}
       </>
     ),
   },
@@ -125,7 +142,8 @@ export function Bindings(props: BindingsProps) {
 }
 
 function UnbindButton({ binding }: { readonly binding: Binding }) {
-  const refusal = bindingRefusal(binding.vhost, binding.source, binding.destination_type, binding.destination);
+  const { vhost, source, destination_type, destination, user } = binding;
+  const refusal = user === currentUser.value?.name ? '' : bindingRefusal(vhost, source, destination_type, destination);
   return (
     <Button kind="quiet" refusal={refusal} onClick={() => unbind(binding)}>
       Unbind…
@@ -204,5 +222,5 @@ function bindingPath(binding: Binding): string {
 /** Returns the text that the filter searches. */
 function searchedText(binding: Binding, isSource: boolean): string {
   const other = isSource ? binding.destination : binding.source;
-  return `${other}\n${binding.routing_key}\n${JSON.stringify(binding.arguments)}`.toLowerCase();
+  return `${other}\n${binding.routing_key}\n${JSON.stringify(binding.arguments)}\n${binding.user}`.toLowerCase();
 }

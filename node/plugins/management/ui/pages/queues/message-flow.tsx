@@ -25,6 +25,7 @@ interface Part {
 interface Binding {
   readonly source: string;
   readonly routing_key: string;
+  readonly suspended?: boolean;
 }
 
 interface Target {
@@ -37,7 +38,9 @@ const NOTHING: Part = { boxes: [], edges: [] };
 const QUEUE = 'queue';
 
 export function MessageFlow({ queue }: { readonly queue: QueueDetails }) {
-  const bindings = useApi<Binding[]>(path`queues/${queue.vhost}/${queue.name}/bindings?columns=source,routing_key`);
+  const bindings = useApi<Binding[]>(
+    path`queues/${queue.vhost}/${queue.name}/bindings?columns=source,routing_key,suspended`,
+  );
   const parts = [sources(queue, bindings.data ?? []), consumers(queue), useDeadLetters(queue)];
   const { name: word, tone } = shown(stateOf(queue));
   const note =
@@ -73,10 +76,10 @@ function sources(queue: QueueDetails, all: readonly Binding[]): Part {
     column: -1,
     ...objectBox(queue.vhost, 'exchange', name),
   }));
-  const edges = bindings.map(({ source, routing_key }) => ({
+  const edges = bindings.map(({ source, routing_key, suspended }) => ({
     from: `source ${source}`,
     to: QUEUE,
-    label: routing_key,
+    label: suspended ? `suspended: ${routing_key}` : routing_key,
   }));
   return { boxes, edges };
 }
