@@ -53,10 +53,6 @@ export class UserRights implements Rights {
     this.user = user;
   }
 
-  get readingId(): object {
-    return this.permissions.readingIdOf(this.user);
-  }
-
   mayEnterVhost(vhost: string): boolean {
     return this.permissions.mayEnterVhost(this.user, vhost);
   }
@@ -90,7 +86,6 @@ export class InternalPermissions implements MetadataListener, Cache {
   private readonly patterns = new Map<string, Pattern | null>();
   /** By the text of a topic permission, so there are no more of them than permissions. */
   private readonly levelPatterns = new Map<string, string>();
-  private readonly readingIds = new Map<string, object>();
   private knownShorterNames: ReadonlySet<string> | null = null;
   /** The steps since the event loop last ran its microtasks. */
   private runSteps = 0;
@@ -107,10 +102,6 @@ export class InternalPermissions implements MetadataListener, Cache {
 
   rightsOf(user: string): Rights {
     return new UserRights(this, user);
-  }
-
-  readingIdOf(user: string): object {
-    return this.readingIds.getOrInsertComputed(user, () => ({}));
   }
 
   mayEnterVhost(user: string, vhost: string): boolean {
@@ -222,12 +213,6 @@ export class InternalPermissions implements MetadataListener, Cache {
   /** Empties the cache if one of the tables that it depends on has changed. */
   onChanges(changes: readonly Change[]): void {
     if (changes.some(({ table }) => table === 'topicPermissions')) this.knownShorterNames = null;
-    for (const { table, before, after } of changes) {
-      if (table !== 'permissions' && table !== 'topicPermissions') continue;
-      // The topics of `ann` also depend on the permissions of `ann.lee`.
-      const parts = (after ?? before)?.user.split('.') ?? [];
-      for (; parts.length > 0; parts.pop()) this.readingIds.delete(parts.join('.'));
-    }
     for (const { table } of changes) {
       if (table === 'users' || table === 'permissions' || table === 'topicPermissions' || table === 'vhosts') {
         this.verdicts.clear();

@@ -83,7 +83,11 @@ export const accessOperations: readonly CoreOperation[] = [
       `Setting topic permissions on "${exchange}" for user "${user}" in vhost "${vhost}" ...`,
     method: 'SetTopicPermissions',
     previewBy: 'operation',
-    run: (permission, { users }) => users.setTopicPermissions(permission),
+    run: async (permission, { users, objects }) => {
+      await users.setTopicPermissions(permission);
+      const { suspensionWarnings } = await import('../previews/suspensions.ts');
+      return { warnings: await suspensionWarnings(permission, objects) };
+    },
   }),
   change({
     name: 'clear_auth_backend_cache',
