@@ -9,9 +9,8 @@ import { resourceText } from '../../proto/base/text/resource-text.ts';
 import { removeIfUnused } from './apply-exchange.ts';
 import type { Removal } from './apply-removal.ts';
 import { hasOrderedBindings } from './binding-order.ts';
-import type { Command, CommandReply } from './commands.ts';
+import type { CommandReply } from './commands.ts';
 import { type BindingDefinition, rowKey } from './definitions.ts';
-import { hasFeature, type Tables } from './features.ts';
 import { bindingKey } from './keys.ts';
 import { followsRule } from './replay-rules.ts';
 import type { MetadataState } from './state.ts';
@@ -30,34 +29,13 @@ export function declareBinding(state: MetadataState, binding: BindingDefinition,
   return { type: 'created', index };
 }
 
-export function takeOverBinding(state: MetadataState, binding: BindingDefinition): CommandReply {
-  const existing = state.get('bindings', bindingKey(binding));
-  if (existing === null) return notFound(binding);
-  const { isExternal: _, ...rest } = existing;
-  state.put('bindings', { ...rest, user: binding.user, ...(binding.isExternal === true && { isExternal: true }) });
-  return { type: 'ok' };
-}
-
-/**
- * Returns the commands for a batch that gives a binding another user. Without the feature, they declare the binding again,
- * which changes its order, and fails for the last binding of an auto-delete exchange.
- */
-export function takeoverCommands(tables: Tables, binding: BindingDefinition): Command[] {
-  if (hasFeature(tables, 'binding_takeovers')) return [{ type: 'take-over-binding', binding }];
-  return [
-    { type: 'delete-binding', binding },
-    { type: 'declare-binding', binding },
-  ];
-}
-
 export function deleteBinding(state: MetadataState, binding: BindingDefinition): Removal | CommandReply {
   const existing = state.get('bindings', bindingKey(binding));
-  return existing === null ? notFound(binding) : removeBinding(state, existing);
-}
-
-function notFound(binding: BindingDefinition): CommandReply {
-  const ends = `${binding.destinationKind} '${binding.destination}' and ${resourceText('exchange', binding.source, binding.vhost)}`;
-  return { type: 'not-found', what: `binding '${binding.routingKey}' between ${ends}` };
+  if (existing === null) {
+    const ends = `${binding.destinationKind} '${binding.destination}' and ${resourceText('exchange', binding.source, binding.vhost)}`;
+    return { type: 'not-found', what: `binding '${binding.routingKey}' between ${ends}` };
+  }
+  return removeBinding(state, existing);
 }
 
 function* removeBinding(state: MetadataState, binding: BindingDefinition): Removal {

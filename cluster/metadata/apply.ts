@@ -10,7 +10,7 @@
  */
 
 import { BatchApplication, type SimpleCommand } from './apply-batch.ts';
-import { declareBinding, deleteBinding, takeOverBinding } from './apply-binding.ts';
+import { declareBinding, deleteBinding } from './apply-binding.ts';
 import { declareExchange, deleteExchange } from './apply-exchange.ts';
 import {
   drainNode,
@@ -205,8 +205,6 @@ function applySimple(state: MetadataState, command: SimpleCommand, index: number
       return changeRecord(state, command);
     case 'declare-binding':
       return declareBinding(state, command.binding, index);
-    case 'take-over-binding':
-      return takeOverBinding(state, command.binding);
     case 'delete-vhost':
     case 'delete-exchange':
     case 'delete-queue':

@@ -200,8 +200,6 @@ const COMMANDS = {
   /** Deletes the exclusive queues of a connection that has ended. */
   'end-connection': { nodeId: text, connectionId: text },
   'declare-binding': { binding: rows.BINDING },
-  /** Gives an existing binding the user of this one. It needs the feature `binding_takeovers`. */
-  'take-over-binding': { binding: rows.BINDING },
   /** Also deletes an auto-delete source exchange with its last binding. */
   'delete-binding': { binding: rows.BINDING },
   'put-policy': { policy: rows.POLICY, isOperator: flag },

@@ -20,7 +20,6 @@ interface Feature {
 
 /** The features above `OLDEST_LEVEL`. When that rises, their names move to node/upgrade/old-flags.ts, and their second paths go. */
 const FEATURES = {
-  binding_takeovers: { level: 22, description: 'A bind by another user takes a binding over' },
   group_settings: { level: 21, description: 'A message group has settings of its own, and a length limit' },
   guarded_positions: { level: 21, description: 'A leader checks the positions that a purge or a deletion names' },
   job_search: { level: 21, description: 'A leader finds messages by their group and ids, also unacknowledged ones' },
@@ -32,6 +31,7 @@ const FEATURES = {
   shared_pieces: { level: 21, description: 'A node stores a large body once for all its queues' },
   stored_rests: { level: 21, description: 'A queue stores when each message group was served' },
   stored_starts: { level: 21, description: 'A stream stores that a consumer begins at its first offset' },
+  suspended_bindings: { level: 22, description: 'All nodes suspend the bindings of withdrawn topics' },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 export type FeatureName = keyof typeof FEATURES;

@@ -64,12 +64,16 @@ export function memberOf(binding: BindingDefinition): string | null {
   return member?.t === 'S' ? member.v : null;
 }
 
-/** Returns the id of the client whose SUBSCRIBE has created the binding, or null for any other binding. */
-export function subscriberOf(binding: BindingDefinition): string | null {
+/** Returns the id of the client that gets the messages of a binding, or null if its queue belongs to no session. */
+export function clientOf(binding: BindingDefinition): string | null {
   const name = binding.destination;
   if (binding.destinationKind !== 'queue' || !isSubscriptionQueue({ name })) return null;
-  if (findField(binding.arguments, FILTER_ARGUMENT) === null) return null;
   return sessionOfQueue(name)?.clientId ?? memberOf(binding);
+}
+
+/** Returns the id of the client whose SUBSCRIBE has created the binding, or null for any other binding. */
+export function subscriberOf(binding: BindingDefinition): string | null {
+  return findField(binding.arguments, FILTER_ARGUMENT) === null ? null : clientOf(binding);
 }
 
 /** Marks the session of a subscription whose binding is deleted with its source or destination. */

@@ -7,10 +7,7 @@ import type { MetadataView } from '../../cluster/metadata-client.ts';
 import type { Rights } from './access.ts';
 import { AskedRights } from './asked-rights.ts';
 
-interface Login {
-  readonly user: string;
-  readonly rights: Rights;
-}
+type Login = { readonly user: string; readonly rights: Rights };
 
 /** Returns whether a login belongs to the user with this name. */
 export function isLoginOf(name: string, { user, rights }: Login): boolean {

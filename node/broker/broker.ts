@@ -81,7 +81,6 @@ import { StreamLeader } from './stream/stream-leader.ts';
 import type { CopiedVhosts } from './topology/copied-vhost.ts';
 import { Policies, type PolicySource } from './topology/policies.ts';
 import { Router } from './topology/router.ts';
-import type { BindingRights } from './topology/suspensions.ts';
 import { Topology } from './topology/topology.ts';
 import type { Vhost } from './topology/vhost.ts';
 
@@ -112,7 +111,7 @@ export interface BrokerParts {
   /** See `SessionContext`. Absent: amq.topic. */
   readonly sessionExchange?: string;
   /** Absent: bindings get all that their keys match. */
-  readonly topicRights?: TopicRights & BindingRights;
+  readonly topicRights?: TopicRights;
   /** Absent: none. */
   readonly nodeLimits?: NodeLimits;
   readonly limits: Limits;

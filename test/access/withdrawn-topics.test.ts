@@ -276,7 +276,7 @@ describe('a bind by another user', () => {
     assert.deepEqual(await listed('stuck'), ['news stuck', 'secret stuck suspended']);
   });
 
-  test('takes only a suspended binding over during an upgrade, in which its user cannot read the queue', async (t) => {
+  test('gives a queue back to a user who is refused it while nodes of the previous release may route', async (t) => {
     const { connection, operator } = await subscribe(t, 'mixed');
     const { view } = parts.metadata;
     const get = view.get.bind(view);
@@ -286,10 +286,8 @@ describe('a bind by another user', () => {
     const read = async () => (await connection.createChannel()).on('error', () => {}).get('mixed');
     await limit('mixed', '^news');
     await assert.rejects(read(), /topic 'secret'/);
-    const { mock } = t.mock.method(parts.metadata, 'propose');
-    for (const key of ['secret', 'news']) await operator.bindQueue('mixed', 'mixed', key);
+    await operator.bindQueue('mixed', 'mixed', 'secret');
     assert.deepEqual(await listed('mixed'), ['news mixed', 'secret guest']);
-    assert.doesNotMatch(JSON.stringify(mock.calls.map((call) => call.arguments)), /take-over/);
     assert.equal(await read(), false);
   });
 });

@@ -1,11 +1,10 @@
 /** The path of a message, as part of an explanation. Types only; `route/` computes it. */
+import type { BindingDefinition } from '../../../cluster/metadata/definitions.ts';
 
 export interface StepBinding {
   readonly kind: 'queue' | 'exchange';
   readonly destination: string;
   readonly routingKey: string;
-  /** Empty for the default exchange. */
-  readonly user: string;
 }
 
 /** A queue that a message reaches through the bindings, but that does not take it. */
@@ -17,8 +16,8 @@ export interface RouteStep {
   /** The first bindings that match. */
   readonly bindings: readonly StepBinding[];
   readonly matchCount: number;
-  /** The first bindings that would match, if they were not suspended. */
-  readonly suspended: readonly StepBinding[];
+  /** The bindings that would match, if they were not suspended. */
+  readonly suspended: readonly BindingDefinition[];
   /** Bindings of the exchange, whether they match or not. */
   readonly boundCount: number;
   /** The alternate exchange, if no binding matches and there is one. */

@@ -63,8 +63,7 @@ export class QueueDestination {
 export type Destination = QueueDestination | Exchange;
 
 export class Binding {
-  /** Replaced when another user takes the binding over. */
-  definition: BindingDefinition;
+  readonly definition: BindingDefinition;
   readonly source: Exchange;
   readonly destination: Destination;
   /** Index in its bucket, or -1 if it is in none. */

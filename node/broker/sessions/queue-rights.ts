@@ -68,7 +68,7 @@ export function* ownBindingQuestions(
   const { view } = context.metadata;
   const isTemporary = queue.isExclusive || queue.isAutoDelete;
   // Until the feature is enabled, a node of the previous release may still route through a suspended binding.
-  if (!isTemporary && identity.rights.isExternal !== true && hasFeature(view, 'binding_takeovers')) return;
+  if (!isTemporary && identity.rights.isExternal !== true && hasFeature(view, 'suspended_bindings')) return;
   const refusalOf = isTemporary ? bindingRefusal : withheldTopicRefusal;
   for (const binding of [...view.bindingsTo(identity.vhost, 'queue', queue.name)]) {
     if (!isLoginOf(binding.user, identity)) continue;

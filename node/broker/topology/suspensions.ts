@@ -5,137 +5,81 @@
  * A fleet can share one user, and each of its client ids gives another pattern. So a changed permission is applied in
  * slices, the first immediately and then one per turn.
  */
-import type { BindingDefinition } from '../../../cluster/metadata/definitions.ts';
-import {
-  FILTER_ARGUMENT,
-  isSessionQueue,
-  memberOf,
-  sessionOfQueue,
-} from '../../../cluster/metadata/subscription-queue.ts';
+import { clientOf, FILTER_ARGUMENT } from '../../../cluster/metadata/subscription-queue.ts';
 import { findField } from '../../../proto/amqp091/field-table.ts';
-import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/time/turn-queue.ts';
+import { type Flushable, TurnStage } from '../../../proto/base/time/turn-queue.ts';
 import type { Binding } from '../exchange/binding.ts';
 import type { BindingTable, Exchange } from '../exchange/exchange.ts';
+import type { TopicRights } from '../exchange/matches.ts';
 import { TopicTable } from '../exchange/topic.ts';
+import type { TopologyParts } from './topology.ts';
 
 /** Number of bindings that are checked per turn. With a pattern for each of them, that takes a few milliseconds. */
 export const CHECKED_PER_TURN = 128;
-/** A longer name is part of no key. */
-const KEY_LENGTH_MAX = 255;
-
-export interface BindingRights {
-  /** Asks the topic permission of the binding's user, like `Rights.isTopicAllowed`, but never waits. */
-  allowsBinding(binding: BindingDefinition, clientId: string | null, topic: string | null): boolean;
-}
-
-export interface SuspensionParts {
-  /** With null, no binding is suspended. */
-  readonly rights: BindingRights | null;
-  readonly turn: TurnQueue;
-  /** Base of the seeds for `ExchangeType.createTable`. */
-  readonly seed: number;
-}
+/** For more users, checking all bindings is cheaper than selecting theirs. */
+const SELECTED_USERS_MAX = 8;
 
 /** The subscription of an MQTT session is judged as MQTT does it, with its client id and its filter. */
-export function isSuspended(binding: BindingDefinition, source: Exchange, rights: BindingRights): boolean {
-  if (!source.type.hasTopicPermissions || binding.isExternal === true) return false;
-  const { destinationKind, destination } = binding;
-  const isOfSession = destinationKind === 'queue' && isSessionQueue(destination);
-  const clientId = isOfSession ? (sessionOfQueue(destination)?.clientId ?? memberOf(binding)) : null;
-  const filter = clientId === null ? null : findField(binding.arguments, FILTER_ARGUMENT);
-  return !rights.allowsBinding(binding, clientId, filter?.t === 'S' ? filter.v : null);
+export function isSuspended({ definition, source }: Binding, rights: TopicRights | null): boolean {
+  if (rights === null || !source.type.hasTopicPermissions || definition.isExternal === true) return false;
+  const clientId = clientOf(definition);
+  const filter = clientId === null ? null : findField(definition.arguments, FILTER_ARGUMENT);
+  return !rights.allowsBinding(definition, clientId, filter?.t === 'S' ? filter.v : null);
 }
 
-/**
- * Returns the bindings that depend on the topic permissions of these users. Those of `ann` also depend on that of
- * `ann.lee`, or of any other name that contains hers.
- */
-export function bindingsUnder({ bindingsByUser }: Exchange, users: readonly string[]): Binding[] {
-  if (bindingsByUser === null) return [];
-  const names = new Set(users);
-  for (const user of users.filter(({ length }) => length <= KEY_LENGTH_MAX)) {
-    for (let start = 0; start < user.length; start++) {
-      for (let end = start + 1; end <= user.length; end++) {
-        if (bindingsByUser.has(user.slice(start, end))) names.add(user.slice(start, end));
-      }
-    }
-  }
-  return [...names].flatMap((name) => [...(bindingsByUser.get(name) ?? [])]);
+/** Returns the bindings that may depend on the permissions of these users. Those of `ann` depend on `ann.lee` too. */
+export function bindingsUnder(source: Exchange, users: readonly string[]): Binding[] {
+  const all = source.type.hasTopicPermissions ? [...source.bindingsFrom] : [];
+  if (users.length > SELECTED_USERS_MAX) return all;
+  return all.filter(({ definition }) => users.some((user) => user.includes(definition.user)));
 }
 
 export class Suspensions implements Flushable {
   readonly turnStage = TurnStage.queues;
   isDirty = false;
-  private readonly parts: SuspensionParts;
+  private readonly parts: Pick<TopologyParts, 'rights' | 'turn' | 'seed'>;
   private readonly onRerouted: () => void;
+  private readonly changedUsers = new Map<Exchange, string[]>();
   private readonly unchecked = new Set<Binding>();
 
-  constructor(parts: SuspensionParts, onRerouted: () => void) {
+  constructor(parts: Suspensions['parts'], onRerouted: () => void) {
     this.parts = parts;
     this.onRerouted = onRerouted;
   }
 
   /** Puts a binding into one of the two tables of its exchange. */
   add(binding: Binding): void {
-    binding.isSuspended = this.judge(binding);
+    binding.isSuspended = isSuspended(binding, this.parts.rights);
     this.tableOf(binding).add(binding);
-    addToUser(binding);
   }
 
   remove(binding: Binding): void {
     this.unchecked.delete(binding);
     this.tableOf(binding).remove(binding);
-    removeFromUser(binding);
   }
 
-  changeUser(binding: Binding, definition: BindingDefinition): void {
-    removeFromUser(binding);
-    binding.definition = definition;
-    addToUser(binding);
-    this.check(binding);
-  }
-
-  /** Call `flush` afterwards. */
-  checkLater(bindings: Iterable<Binding>): void {
-    for (const binding of bindings) this.unchecked.add(binding);
+  /** Call `flush` after the last change of a command. */
+  onPermissionChanged(exchange: Exchange, user: string): void {
+    this.changedUsers.getOrInsert(exchange, []).push(user);
   }
 
   flush(): void {
-    if (this.unchecked.size === 0) return;
+    for (const [exchange, users] of this.changedUsers) {
+      for (const binding of bindingsUnder(exchange, users)) this.unchecked.add(binding);
+      this.changedUsers.delete(exchange);
+    }
     for (const binding of this.unchecked.values().take(CHECKED_PER_TURN)) {
       this.unchecked.delete(binding);
-      this.check(binding);
+      if (isSuspended(binding, this.parts.rights) === binding.isSuspended) continue;
+      this.remove(binding);
+      this.add(binding);
+      this.onRerouted();
     }
     if (this.unchecked.size > 0) this.parts.turn.markDirty(this);
   }
 
-  private check(binding: Binding): void {
-    if (this.judge(binding) === binding.isSuspended) return;
-    this.remove(binding);
-    this.add(binding);
-    this.onRerouted();
-  }
-
-  private judge({ definition, source }: Binding): boolean {
-    return this.parts.rights !== null && isSuspended(definition, source, this.parts.rights);
-  }
-
   private tableOf({ source, isSuspended }: Binding): BindingTable {
-    if (!isSuspended) return source.table;
-    source.suspendedTable ??= new TopicTable(this.parts.seed);
-    return source.suspendedTable;
+    if (isSuspended) source.suspendedTable ??= new TopicTable(this.parts.seed);
+    return isSuspended ? source.suspendedTable! : source.table;
   }
-}
-
-function addToUser(binding: Binding): void {
-  const { source, definition } = binding;
-  if (!source.type.hasTopicPermissions) return;
-  source.bindingsByUser ??= new Map();
-  source.bindingsByUser.getOrInsertComputed(definition.user, () => new Set()).add(binding);
-}
-
-function removeFromUser(binding: Binding): void {
-  const { source, definition } = binding;
-  const own = source.bindingsByUser?.get(definition.user);
-  if (own?.delete(binding) && own.size === 0) source.bindingsByUser?.delete(definition.user);
 }

@@ -21,27 +21,33 @@ import { POLICY_STEPS_PER_TURN } from '../../../cluster/metadata/policy-match.ts
 import { BEHAVIOUR_ROW_KEY } from '../../../cluster/metadata/quorum-behaviour.ts';
 import type { MetadataListener, MetadataView } from '../../../cluster/metadata-client.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
+import type { TurnQueue } from '../../../proto/base/time/turn-queue.ts';
 import { hasMovableWork } from '../calls/movable-work.ts';
 import { Binding, QueueDestination } from '../exchange/binding.ts';
 import { DefaultTable } from '../exchange/default-exchange.ts';
 import { type BindingTable, Exchange, type ExchangeType } from '../exchange/exchange.ts';
+import type { TopicRights } from '../exchange/matches.ts';
 import type { ExchangeTypes } from '../exchange/registry.ts';
 import { UnknownExchangeType } from '../exchange/unknown-type.ts';
 import type { ReplyDirectory } from '../front-end/reply-to.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import type { EffectivePolicy } from '../queue/settings/arguments.ts';
 import { alternateExchangeOf, type Policies } from './policies.ts';
-import { bindingsUnder, type SuspensionParts, Suspensions } from './suspensions.ts';
+import { Suspensions } from './suspensions.ts';
 import { Vhost } from './vhost.ts';
 
-export interface TopologyParts extends SuspensionParts {
+export interface TopologyParts {
   readonly nodeId: string;
   readonly exchangeTypes: ExchangeTypes;
   readonly policies: Policies;
+  readonly rights: TopicRights | null;
+  readonly turn: TurnQueue;
   readonly replies: ReplyDirectory;
   makeQueue(definition: QueueDefinition, policy: EffectivePolicy): LiveQueue;
   /** Returns the replacement for a local queue that becomes replicated. Returns null if the queue object stays. */
   successorOf(queue: LiveQueue, definition: QueueDefinition, policy: EffectivePolicy): LiveQueue | null;
+  /** Base of the seeds for `ExchangeType.createTable`. */
+  readonly seed: number;
 }
 
 /** Creating a queue takes as long as creating this many bindings. */
@@ -79,9 +85,7 @@ export class Topology implements MetadataListener {
   }
 
   isSuspended(binding: BindingDefinition): boolean {
-    const vhost = this.vhosts.get(binding.vhost);
-    if (vhost?.exchanges.get(binding.source)?.suspendedTable == null) return false;
-    return vhost.bindings.get(bindingKey(binding))?.isSuspended === true;
+    return this.vhosts.get(binding.vhost)?.bindings.get(bindingKey(binding))?.isSuspended === true;
   }
 
   /** Invalidates all cached routes, after a change outside the metadata such as external permissions or a trace. */
@@ -134,11 +138,7 @@ export class Topology implements MetadataListener {
 
   /** Gives a queue its current policy. */
   refreshQueue({ queue }: QueueDestination): void {
-    const { definition, settings } = queue;
-    queue.onDefinition(definition, this.parts.policies.ofQueue(definition));
-    const { deadLetterExchange, deadLetterRoutingKey } = queue.settings;
-    if (deadLetterExchange !== settings.deadLetterExchange || deadLetterRoutingKey !== settings.deadLetterRoutingKey)
-      this.currentGeneration++;
+    queue.onDefinition(queue.definition, this.parts.policies.ofQueue(queue.definition));
   }
 
   refreshExchange(exchange: Exchange): void {
@@ -170,14 +170,13 @@ export class Topology implements MetadataListener {
         if (change.after !== null) this.putQueue(change.after);
         return true;
       case 'bindings':
-        if (change.after !== null && this.takeOver(change.key, change.after)) return true;
         if (change.before !== null) this.removeBinding(change.key, change.before);
         if (change.after !== null) this.addBinding(change.key, change.after);
         return true;
       case 'topicPermissions': {
         const { vhost, user, exchange } = (change.after ?? change.before)!;
         const source = this.vhosts.get(vhost)?.exchanges.get(exchange);
-        if (source !== undefined) this.suspensions.checkLater(bindingsUnder(source, [user]));
+        if (source !== undefined) this.suspensions.onPermissionChanged(source, user);
         return true;
       }
       case 'users':
@@ -235,10 +234,8 @@ export class Topology implements MetadataListener {
         else if (exchange.type.hasBase !== true) continue;
         exchange.table = this.createTable(exchange.type, exchange.definition);
         exchange.suspendedTable = null;
-        for (const binding of exchange.bindingsFrom) {
-          binding.bucketIndex = -1; // its bucket ends with the former table
-          this.suspensions.add(binding);
-        }
+        for (const binding of exchange.bindingsFrom) binding.bucketIndex = -1; // its bucket ends with the former table
+        for (const binding of exchange.bindingsFrom) this.suspensions.add(binding);
       }
     }
     this.currentGeneration++;
@@ -324,14 +321,6 @@ export class Topology implements MetadataListener {
     destination.bindingsTo.add(binding);
     if (destination.kind === 'queue') destination.countBinding(definition, 1);
     vhost.bindings.set(key, binding);
-  }
-
-  /** Gives a live binding its new user, if there is one. The object stays, because tasks refer to it. */
-  private takeOver(key: string, definition: BindingDefinition): boolean {
-    const binding = this.vhosts.get(definition.vhost)?.bindings.get(key);
-    if (binding === undefined || binding.definition.order !== definition.order) return false;
-    this.suspensions.changeUser(binding, definition);
-    return true;
   }
 
   /** Retries the bindings whose exchange or queue was missing. */

@@ -61,9 +61,10 @@ export function eventsOfChange(change: Change): readonly BrokerEvent[] {
     case 'queues':
       return isInternalQueue((change.after ?? change.before)!) ? [] : queueEvents(change.before, change.after);
     case 'bindings':
-      if (change.after === null) return change.before === null ? [] : [bindingEvent('binding.deleted', change.before)];
-      // A binding that another user takes over stays the same.
-      return change.before === null ? [bindingEvent('binding.created', change.after)] : [];
+      return [
+        ...(change.before === null ? [] : [bindingEvent('binding.deleted', change.before)]),
+        ...(change.after === null ? [] : [bindingEvent('binding.created', change.after)]),
+      ];
     case 'policies':
       return [policyEvent(change.before, change.after, 'policy.cleared')];
     case 'operatorPolicies':

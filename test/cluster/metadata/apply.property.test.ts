@@ -146,10 +146,6 @@ const simpleCommands: fc.Arbitrary<Command> = fc.oneof(
     ),
   },
   { weight: 10, arbitrary: bindings.map((row): Command => ({ type: 'declare-binding', binding: row })) },
-  {
-    weight: 2,
-    arbitrary: bindings.map((row): Command => ({ type: 'take-over-binding', binding: { ...row, user: 'other' } })),
-  },
   { weight: 3, arbitrary: bindings.map((row): Command => ({ type: 'delete-binding', binding: row })) },
   {
     weight: 1,

@@ -66,7 +66,6 @@ const SAMPLES: { readonly [T in Command['type']]: Omit<Extract<Command, { type: 
   'delete-queue': queue,
   'end-connection': { nodeId: 'a', connectionId: 'c' },
   'declare-binding': { binding: build.binding({ order: 1, isExternal: true }) },
-  'take-over-binding': { binding: build.binding() },
   'delete-binding': { binding: build.binding() },
   'put-policy': { policy: build.policy({ ttlSinceMs: 1 }), isOperator: true },
   'delete-policy': { ...named, isOperator: true },
@@ -120,6 +119,7 @@ function accepting(replacement: unknown): string[] {
 const UNCHECKED = [
   ...['isUp', 'hasEnded', 'joinedAt'].map((name) => `register-node.node.${name}`),
   ...['id', 'leader', 'epoch', 'replication', 'isPaused'].map((name) => `declare-queue.queue.${name}`),
+  'declare-binding.binding.isExternal',
   'declare-binding.binding.order',
   'put-parameter.parameter.backend',
 ];

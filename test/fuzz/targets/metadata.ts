@@ -57,7 +57,6 @@ const COMMANDS: readonly Command[] = [
   { type: 'batch-part', batchId: `${build.NODE_ID}/1`, part: 0, commands: [build.putVhost({ name: 'v' })] },
   { type: 'batch-commit', batchId: `${build.NODE_ID}/1`, parts: 1 },
   { type: 'batch', commands: [build.putVhost({ name: 'w' }), { type: 'delete-vhost', name: 'none' }] },
-  { type: 'take-over-binding', binding: build.binding({ arguments: QUEUE_ARGUMENTS, user: 'other' }) },
   { type: 'delete-binding', binding: build.binding({ arguments: QUEUE_ARGUMENTS }) },
   { type: 'end-connection', nodeId: build.NODE_ID, connectionId: 'c' },
   { type: 'delete-queue', vhost: '/', name: 'q', id: null },

@@ -2,6 +2,7 @@
  * Explains where a message goes, through which bindings, and why it does not reach a queue. Pure.
  */
 
+import type { BindingDefinition } from '../../../../cluster/metadata/definitions.ts';
 import { count, names } from '../../../base/words.ts';
 import { nearest } from '../../../config/did-you-mean.ts';
 import { type Explanation, explanationOf, type Finding, note, problem, warning } from '../finding.ts';
@@ -10,7 +11,9 @@ import type { ClosedQueue, RouteStep, RouteWalk } from '../walk-types.ts';
 import { alternateMissing } from './explain-exchange.ts';
 import { describeNear, type NearBinding } from './near-binding.ts';
 import { storingSteps } from './route-walk.ts';
-import { suspendedBindings } from './suspended-bindings.ts';
+
+export const TAKEOVER_ADVICE =
+  'A suspended binding routes nothing. To keep its messages, bind it again as a user who may read the topic.';
 
 /** A binding that leads to the queue that the user expected. */
 export interface ExpectedBinding {
@@ -59,7 +62,7 @@ export function explainRoute(route: RouteState): Explanation {
           ...storingSteps(walk).map(stored),
           expected(route),
           result(route),
-          suspendedBindings(walk),
+          suspended(walk),
           nearlyBound(route),
           ...walk.steps.map(alternate),
           ...route.ofTasks,
@@ -141,6 +144,17 @@ function result(route: RouteState): Finding {
   const text =
     'The message goes to no queue. It is deleted, or returned to the publisher if it was published with the flag mandatory.';
   return problem('unroutable', text, evidence, adviceForUnroutable(route));
+}
+
+export function describeBinding({ user, source, destinationKind, destination, routingKey }: BindingDefinition): string {
+  return `the binding of user '${user}' from exchange '${source}' to ${destinationKind} '${destination}' with key '${routingKey}'`;
+}
+
+function suspended({ steps }: RouteWalk): Finding | null {
+  const bindings = steps.flatMap((step) => step.suspended);
+  const text = `The message matches ${count(bindings.length, 'binding')} that a topic permission suspends.`;
+  const evidence = bindings.slice(0, 20).map(describeBinding);
+  return bindings.length === 0 ? null : warning('binding-suspended', text, evidence, TAKEOVER_ADVICE);
 }
 
 function nearlyBound({ near, walk }: RouteState): Finding | null {
@@ -225,8 +239,8 @@ function whyNot({ walk, routingKey, headers }: RouteState, queue: string, bindin
   const bound = `bound to exchange '${exchange}' with key '${binding.routingKey}'`;
   const step = walk.steps.find((one) => one.exchange === exchange);
   if (step === undefined) return `${bound}: the message does not come to that exchange`;
-  const suspended = step.suspended.find((one) => one.destination === queue && one.routingKey === binding.routingKey);
-  if (suspended !== undefined) return `${bound}, which a topic permission of user '${suspended.user}' suspends`;
+  const own = step.suspended.find((one) => one.destination === queue && one.routingKey === binding.routingKey);
+  if (own !== undefined) return `${bound}, which a topic permission of user '${own.user}' suspends`;
   if (exchangeType === 'headers') {
     return `bound to exchange '${exchange}' with headers ${JSON.stringify(binding.headers)}, which do not match ${JSON.stringify(headers)}`;
   }

@@ -22,7 +22,7 @@ class Recorder extends Matches {
   isStoredAgain = false;
   /** True if the exchange also stores a mandatory message that has no route. */
   isKept = false;
-  private readonly taken = new Set<Binding>();
+  readonly taken = new Set<Binding>();
   private isSecondPass = false;
 
   override get isExplaining(): boolean {
@@ -51,8 +51,7 @@ class Recorder extends Matches {
     this.taken.add(binding);
     this.found++;
     const { destination, definition } = binding;
-    const { routingKey, user } = definition;
-    this.record({ kind: destination.kind, destination: definition.destination, routingKey, user });
+    this.record({ kind: destination.kind, destination: definition.destination, routingKey: definition.routingKey });
     if (destination.kind === 'queue') this.queueNames.add(definition.destination);
     else this.nextExchanges.push(destination);
   }
@@ -60,7 +59,7 @@ class Recorder extends Matches {
   /** Called by the default exchange, which has no bindings. */
   override takeQueue({ queue }: QueueDestination): void {
     const { name } = queue.definition;
-    this.record({ kind: 'queue', destination: name, routingKey: name, user: '' });
+    this.record({ kind: 'queue', destination: name, routingKey: name });
     this.queueNames.add(name);
   }
 
@@ -88,6 +87,10 @@ export function walkRoute(vhost: Vhost, first: Exchange, routingKey: string, mes
     const recorder = new Recorder();
     recorder.begin(exchange, message);
     recorder.ask(exchange, routingKey, message?.extraRoutingKeys ?? []);
+    const withheld = new Recorder();
+    withheld.begin(exchange, message);
+    if (exchange.suspendedTable)
+      withheld.askTable(exchange.suspendedTable, routingKey, message?.extraRoutingKeys ?? []);
     isKept ||= recorder.isKept;
     isRandom ||= recorder.isRandom;
     isRefused ||= fault === null && recorder.isRefused;
@@ -103,7 +106,7 @@ export function walkRoute(vhost: Vhost, first: Exchange, routingKey: string, mes
       type: exchange.definition.type,
       bindings: recorder.recorded,
       matchCount: recorder.fault === null ? recorder.found : 0,
-      suspended: suspendedFor(exchange, routingKey, message),
+      suspended: Array.from(withheld.taken, ({ definition }) => definition),
       boundCount: exchange.bindingsFrom.size,
       alternate,
       isAlternateMissing: alternate !== null && next === undefined,
@@ -115,14 +118,6 @@ export function walkRoute(vhost: Vhost, first: Exchange, routingKey: string, mes
     if (step.stored !== null && !step.isLeftToTask) steps[i] = { ...step, stored: 'unless-mandatory' };
   }
   return { steps, queues: fault === null ? [...queues] : [], isRandom, fault, isRefused };
-}
-
-function suspendedFor(exchange: Exchange, routingKey: string, message: Message | null): readonly StepBinding[] {
-  if (exchange.suspendedTable === null) return [];
-  const recorder = new Recorder();
-  recorder.begin(exchange, message);
-  recorder.askTable(exchange.suspendedTable, routingKey, message?.extraRoutingKeys ?? []);
-  return recorder.recorded;
 }
 
 /** Returns the steps whose exchange stores the message or a copy. Such a message counts as routed. */

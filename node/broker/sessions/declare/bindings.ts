@@ -3,29 +3,21 @@
  * the checks and the error texts are RabbitMQ's (behaviours 54, 60, 66, 67, 69, 96, 142, 145).
  */
 
-import { takeoverCommands } from '../../../../cluster/metadata/apply-binding.ts';
+import type { Command } from '../../../../cluster/metadata/commands.ts';
 import type { BindingDefinition } from '../../../../cluster/metadata/definitions.ts';
-import { hasFeature, needsFeature } from '../../../../cluster/metadata/features.ts';
 import { bindingKey } from '../../../../cluster/metadata/keys.ts';
 import { isSessionQueue } from '../../../../cluster/metadata/subscription-queue.ts';
 import { boundBy, isBoundBy, isLoginOf } from '../../../access/user-names.ts';
 import { checkNotDefaultExchange, notFound, withoutLineEnds } from '../../base/names.ts';
 import { preconditionFailed, Refusal } from '../../base/refusal.ts';
-import type { Binding } from '../../exchange/binding.ts';
 import type { BindingRequest, Identity } from '../../front-end/session.ts';
-import {
-  checkPermission,
-  checkWayInto,
-  permissionRefusal,
-  topicRefusal,
-  vhostRefusal,
-} from '../../publishing/permissions.ts';
+import { checkPermission, checkWayInto, topicRefusal } from '../../publishing/permissions.ts';
 import type { Vhost } from '../../topology/vhost.ts';
 import { checkQueuePermission, sessionRefusal } from '../queue-rights.ts';
 import { propose, type SessionContext, vhostOf } from '../session-context.ts';
 import { checkOwner } from './declare-queue.ts';
 
-/** Creates a binding, or takes over that of another user. If the user has it already, nothing is written to the log. @throws Refusal */
+/** Creates a binding. If it exists, nothing is written, unless the user takes it over on a topic exchange. @throws Refusal */
 export async function bind(context: SessionContext, identity: Identity, request: BindingRequest): Promise<void> {
   const binding = definitionOf(identity, request);
   checkRights(context, identity, binding);
@@ -36,9 +28,19 @@ export async function bind(context: SessionContext, identity: Identity, request:
   source.type.checkBinding?.(binding, source.definition, queue?.definition.type ?? 'exchange');
   checkExclusive(vhost, identity, binding);
   const existing = vhost.bindings.get(bindingKey(binding));
-  if (existing !== undefined && (await takeOver(context, identity, existing))) return;
-  if (queue === null) checkWayInto(identity, vhost.exchanges.get(binding.destination), null);
-  const reply = await propose(context, { type: 'declare-binding', binding });
+  if (existing === undefined) return write(context, identity, binding, { type: 'declare-binding', binding });
+  if (!source.type.hasTopicPermissions || isBoundBy(identity, existing.definition)) return;
+  await write(context, identity, binding, takeoverOf(binding, source.definition.isAutoDelete)).catch((error) => {
+    // A binding that routes serves this user as it is.
+    if (existing.isSuspended || !(error instanceof Refusal)) throw error;
+  });
+}
+
+async function write(context: SessionContext, identity: Identity, binding: BindingDefinition, command: Command) {
+  const vhost = vhostOf(context, identity.vhost);
+  if (binding.destinationKind === 'exchange') checkWayInto(identity, vhost.exchanges.get(binding.destination), null);
+  const answer = await propose(context, command);
+  const reply = answer.type === 'batch-refused' ? answer.reply : answer;
   if (reply.type === 'refused') throw preconditionFailed(reply.reason);
   // The source or destination was deleted meanwhile. The bind fails even if it has been declared again since.
   if (reply.type === 'not-found') {
@@ -47,20 +49,16 @@ export async function bind(context: SessionContext, identity: Identity, request:
   }
 }
 
-/** Returns false if the binding was deleted meanwhile. One that routes serves its new user also if the log is unavailable. */
-async function takeOver(context: SessionContext, identity: Identity, existing: Binding): Promise<boolean> {
-  const { view } = context.metadata;
-  const isEnabled = hasFeature(view, 'binding_takeovers');
-  if (isBoundBy(identity, existing.definition) || (!isEnabled && !existing.isSuspended)) return true;
-  const commands = takeoverCommands(view, boundBy(identity, existing.definition));
-  try {
-    if ((await propose(context, { type: 'batch', commands })).type !== 'batch-refused') return true;
-  } catch (error) {
-    if (error instanceof Refusal && !existing.isSuspended) return true;
-    throw error;
-  }
-  if (isEnabled) return false;
-  throw preconditionFailed(`the takeover of this suspended binding ${needsFeature('binding_takeovers')}`);
+/** Replaces a binding in one command, so that no message falls into a gap. A stand-in keeps an auto-delete exchange. */
+function takeoverOf(binding: BindingDefinition, isAutoDelete: boolean): Command {
+  const standIn: BindingDefinition = { ...binding, arguments: [...binding.arguments, ['x-takeover', { t: 'V' }]] };
+  const steps: Command[] = [
+    { type: 'declare-binding', binding: standIn },
+    { type: 'delete-binding', binding },
+    { type: 'declare-binding', binding },
+    { type: 'delete-binding', binding: standIn },
+  ];
+  return { type: 'batch', commands: isAutoDelete ? steps : steps.slice(1, -1) };
 }
 
 /** Removes a binding if it exists. @throws Refusal */
@@ -88,11 +86,11 @@ function definitionOf(identity: Identity, request: BindingRequest): BindingDefin
 
 /** A user needs no right to remove its own binding. A token must write to the destination, because a name can have many. */
 function mayRemoveOwn(identity: Identity, binding: BindingDefinition): boolean {
+  const { vhost, user, destinationKind, destination } = binding;
   // Many devices can share the user of an MQTT session.
-  if (isSessionQueue(binding.destination) || vhostRefusal(identity) !== null) return false;
+  if (isSessionQueue(destination) || !identity.rights.mayEnterVhost(vhost)) return false;
   if (identity.rights.isExternal !== true) return isBoundBy(identity, binding);
-  const { user, destinationKind, destination } = binding;
-  return isLoginOf(user, identity) && permissionRefusal(identity, 'write', destinationKind, destination) === null;
+  return isLoginOf(user, identity) && identity.rights.isAllowed(vhost, 'write', destinationKind, destination);
 }
 
 function checkRights(context: SessionContext, identity: Identity, binding: BindingDefinition): void {

@@ -264,20 +264,13 @@ async function checkEnding(context: SessionsContext, request: SessionRequest): P
   }
 }
 
-/**
- * Refuses a user who would take over a session with a binding that it could not make, such as one of an operator from
- * another exchange. The user of the session needs no right to such a binding.
- * @throws Refusal access-refused
- */
+/** Refuses another user if the session has a binding that it could not make, such as one of an operator. @throws Refusal */
 async function checkOtherBindings(context: SessionsContext, request: SessionRequest): Promise<void> {
   const { identity } = request.broker;
-  const queues = queuesOf(context, request);
-  const bindings = queues.flatMap(({ vhost, name }) => [...context.metadata.view.bindingsTo(vhost, 'queue', name)]);
-  const subscriptions = bindings.filter(({ source }) => source === context.exchange);
-  const others = bindings.filter((binding) => binding.source !== context.exchange || subscriberOf(binding) === null);
-  // Until a client has subscribed, the session also belongs to the user who has declared its queues.
-  const owned = others.length < bindings.length ? subscriptions : [...subscriptions, ...queues];
-  if (owned.some(({ user }) => isLoginOf(user, identity))) return;
+  if (usersOf(context, request).some((user) => isLoginOf(user, identity))) return;
+  const others = queuesOf(context, request)
+    .flatMap(({ vhost, name }) => [...context.metadata.view.bindingsTo(vhost, 'queue', name)])
+    .filter((binding) => binding.source !== context.exchange || subscriberOf(binding) === null);
   for (const [index, binding] of others.entries()) {
     const refusal = await whenDecided(() => bindingRefusal(context.broker, identity, binding));
     if (refusal !== null) throw refusal;
@@ -287,9 +280,13 @@ async function checkOtherBindings(context: SessionsContext, request: SessionRequ
 
 /** Returns whether all users of a session are deleted. A device with new credentials then replaces it with an empty one. */
 function isAbandoned(context: SessionsContext, request: SessionRequest): boolean {
-  const bindings = Array.from(storedSubscriptions(context, request), ({ binding }) => binding);
-  const owned: readonly { readonly user: string }[] = bindings.length > 0 ? bindings : queuesOf(context, request);
-  return owned.length > 0 && owned.every(({ user }) => context.access.isDeleted(user));
+  const users = usersOf(context, request);
+  return users.length > 0 && users.every((user) => context.access.isDeleted(user));
+}
+
+function usersOf(context: SessionsContext, request: SessionRequest): string[] {
+  const users = Array.from(storedSubscriptions(context, request), ({ binding }) => binding.user);
+  return users.length > 0 ? users : queuesOf(context, request).map(({ user }) => user);
 }
 
 function mayBeResumed(context: SessionsContext, request: SessionRequest): boolean {

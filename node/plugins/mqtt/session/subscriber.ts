@@ -3,7 +3,6 @@
  * bindings. A session creates it with its first subscription. All methods reject with a `Refusal`.
  */
 
-import { takeoverCommands } from '../../../../cluster/metadata/apply-binding.ts';
 import type { Command } from '../../../../cluster/metadata/commands.ts';
 import { type QueueDefinition, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { bindingKey } from '../../../../cluster/metadata/keys.ts';
@@ -75,9 +74,10 @@ export class Subscriber {
     const { identity } = this.request.broker;
     const foreign = [...this.table.values()].filter(({ binding }) => !isBoundBy(identity, binding));
     while (foreign.length > 0) {
-      const commands = foreign
-        .splice(-ADOPTED_AT_ONCE)
-        .flatMap(({ binding }) => takeoverCommands(this.context.metadata.view, boundBy(identity, binding)));
+      const commands = foreign.splice(-ADOPTED_AT_ONCE).flatMap(({ binding }): Command[] => [
+        { type: 'delete-binding', binding },
+        { type: 'declare-binding', binding: boundBy(identity, binding) },
+      ]);
       await propose(this.context, { type: 'batch', commands });
     }
   }
