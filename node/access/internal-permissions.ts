@@ -129,7 +129,6 @@ export class InternalPermissions implements MetadataListener, Cache {
     return this.topicVerdict({ user, vhost, exchange, kind, routingKey, clientId, topic }, true);
   }
 
-  /** See `BindingRights`. */
   allowsBinding(binding: BindingDefinition, clientId: string | null, topic: string | null): boolean {
     const { user, vhost, source: exchange, routingKey } = binding;
     return this.topicVerdict({ user, vhost, exchange, kind: 'read', routingKey, clientId, topic }, false);
