@@ -128,6 +128,7 @@ export const nightlyTests = [
   'clustered/quorum-behaviour',
   'clustered/task-views',
   'clustered/web-sessions',
+  'clustered/withdrawn-topics',
   'plugins/amqp10/operations',
   'plugins/management/inspection/cluster',
   'plugins/stomp/operations',
