@@ -95,6 +95,16 @@ test('bindings are added and removed at both ends, with any routing key', async 
   }
 });
 
+test('a binding shows its user, and that a topic permission suspends it', async () => {
+  await declare('exchange', 'prices', { type: 'topic' });
+  await declare('queue', 'prices');
+  await bind('prices', 'prices', { routing_key: 'gold' });
+  await api.ok('PUT', '/api/topic-permissions/%2F/guest', { exchange: 'prices', write: '', read: '^news' });
+  await open('#/queues/%2F/prices');
+  await page.getByRole('row', { name: /prices gold guest suspended/ }).waitFor();
+  await see('gold (suspended)');
+});
+
 test('a long list of bindings is shown in steps and can be filtered', async () => {
   await declare('exchange', 'wide');
   await declare('queue', 'wide');

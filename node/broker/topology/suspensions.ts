@@ -7,12 +7,11 @@
  */
 import { clientOf, FILTER_ARGUMENT } from '../../../cluster/metadata/subscription-queue.ts';
 import { findField } from '../../../proto/amqp091/field-table.ts';
-import { type Flushable, TurnStage } from '../../../proto/base/time/turn-queue.ts';
+import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/time/turn-queue.ts';
 import type { Binding } from '../exchange/binding.ts';
 import type { BindingTable, Exchange } from '../exchange/exchange.ts';
 import type { TopicRights } from '../exchange/matches.ts';
 import { TopicTable } from '../exchange/topic.ts';
-import type { TopologyParts } from './topology.ts';
 
 /** Number of bindings that are checked per turn. With a pattern for each of them, that takes a few milliseconds. */
 export const CHECKED_PER_TURN = 128;
@@ -37,7 +36,7 @@ export function bindingsUnder(source: Exchange, users: readonly string[]): Bindi
 export class Suspensions implements Flushable {
   readonly turnStage = TurnStage.queues;
   isDirty = false;
-  private readonly parts: Pick<TopologyParts, 'rights' | 'turn' | 'seed'>;
+  private readonly parts: { readonly rights: TopicRights | null; readonly turn: TurnQueue; readonly seed: number };
   private readonly onRerouted: () => void;
   private readonly changedUsers = new Map<Exchange, string[]>();
   private readonly unchecked = new Set<Binding>();

@@ -79,7 +79,7 @@ function sources(queue: QueueDetails, all: readonly Binding[]): Part {
   const edges = bindings.map(({ source, routing_key, suspended }) => ({
     from: `source ${source}`,
     to: QUEUE,
-    label: suspended ? `suspended: ${routing_key}` : routing_key,
+    label: suspended ? `${routing_key} (suspended)` : routing_key,
   }));
   return { boxes, edges };
 }
