@@ -15,6 +15,7 @@ import { compilePattern, type Pattern } from '../../proto/base/patterns/pattern.
 import { resourceText } from '../../proto/base/text/resource-text.ts';
 import { ANY_KEY, type PermissionKind, type Rights, Undecided } from './access.ts';
 import { levelPattern } from './level-pattern.ts';
+import { type KeyQuestion, LongerNames } from './longer-names.ts';
 import { asLevel, expandVariables, markedKey, valuesIn, withoutWildcards } from './topic-variables.ts';
 
 /**
@@ -32,14 +33,8 @@ export const RUN_STEPS_MAX = 1_000_000;
 /** The usual ways to write a pattern that allows every key. */
 const MATCHES_ALL = /^(\^|\^?(\.[*+]|\(\.[*+]\))\$?|\.)$/;
 
-interface TopicQuestion {
-  readonly user: string;
-  readonly vhost: string;
-  readonly exchange: string;
-  readonly kind: 'write' | 'read';
-  readonly routingKey: string;
+interface TopicQuestion extends KeyQuestion {
   readonly clientId: string | null;
-  readonly topic: string | null;
 }
 
 /** The rights of an internal user. They are looked up by the user's name, so they follow changes of the metadata. */
@@ -86,7 +81,7 @@ export class InternalPermissions implements MetadataListener, Cache {
   private readonly patterns = new Map<string, Pattern | null>();
   /** By the text of a topic permission, so there are no more of them than permissions. */
   private readonly levelPatterns = new Map<string, string>();
-  private knownShorterNames: ReadonlySet<string> | null = null;
+  private knownLongerNames: LongerNames | null = null;
   /** The steps since the event loop last ran its microtasks. */
   private runSteps = 0;
   private readonly endRun = (): void => {
@@ -136,43 +131,59 @@ export class InternalPermissions implements MetadataListener, Cache {
 
   /** See `TopicRights`. The router cannot wait for another turn. */
   splitsLevel(
-    { user, vhost, source: exchange, routingKey }: BindingDefinition,
+    { user, vhost, source: exchange, routingKey, isExternal }: BindingDefinition,
     filter: string,
     topic: string,
   ): boolean {
+    if (isExternal === true) return false;
     const question = { user, vhost, exchange, kind: 'read', routingKey, clientId: null, topic: null } as const;
     if (this.topicVerdict({ ...question, topic: filter }, false) || !this.topicVerdict(question, false)) return false;
     // A topic without slashes is a routing key, which many publishers write for their AMQP consumers.
-    return topic.includes('/') || this.topicOfLongerName({ ...question, routingKey: topic }) !== null;
+    return topic.includes('/') || this.ownerOf({ ...question, routingKey: topic }) !== null;
   }
 
   get shorterNames(): ReadonlySet<string> {
-    if (this.knownShorterNames !== null) return this.knownShorterNames;
-    const names = new Set<string>();
-    for (const { user, vhost, exchange } of this.view.rows('topicPermissions')) {
-      for (let at = user.indexOf('.', 1); at !== -1; at = user.indexOf('.', at + 1)) {
-        const name = user.slice(0, at);
-        if (this.view.get('topicPermissions', rowKey(name, vhost, exchange)) !== null) names.add(name);
-      }
-    }
-    this.knownShorterNames = names;
-    return names;
+    return this.longerNames.shorterNames;
   }
 
-  isOfLongerName({ user, vhost, source: exchange }: BindingDefinition, routingKey: string): boolean {
-    if (!this.shorterNames.has(user)) return false;
-    const question = { user, vhost, exchange, kind: 'read', routingKey, clientId: null, topic: null } as const;
-    return !this.topicVerdict(question, false) && this.topicVerdict({ ...question, topic: asLevel(routingKey) }, false);
+  longerOwnerOf({ user, vhost, source: exchange, isExternal }: BindingDefinition, routingKey: string): string | null {
+    if (isExternal === true || !this.shorterNames.has(user)) return null;
+    const key = rowKey('own', user, vhost, exchange, routingKey);
+    if (this.verdicts.get(key) === true) return null;
+    const owner = this.ownerOf({ user, vhost, exchange, kind: 'read', routingKey, topic: null });
+    if (owner === null) this.keep(key, true);
+    return owner;
+  }
+
+  /** See `RouteGuards`. A token or a login server has allowed all keys. */
+  mayCarry({ user, vhost, destination: exchange, isExternal }: BindingDefinition, routingKey: string): boolean {
+    const question = { user, vhost, exchange, kind: 'write', routingKey, clientId: null, topic: null } as const;
+    return isExternal === true || this.topicVerdict(question, false);
+  }
+
+  /** Returns the user with a longer name who takes this key from the asking one, or null. */
+  ownerOf(question: KeyQuestion): string | null {
+    const { vhost, exchange } = question;
+    return this.longerNames.ownerOf(question, {
+      matches: (pattern, routingKey) =>
+        this.matches(pattern, routingKey, `topic permissions on ${resourceText('exchange', exchange, vhost)}`),
+      spend: (steps) => this.spend(steps),
+    });
+  }
+
+  private get longerNames(): LongerNames {
+    this.knownLongerNames ??= new LongerNames(this.view);
+    return this.knownLongerNames;
   }
 
   private topicVerdict(question: TopicQuestion, mayWait: boolean): boolean {
-    const { user, vhost, exchange, kind, routingKey, clientId } = question;
+    const { user, vhost, exchange, kind, routingKey, clientId, topic } = question;
     const pattern = this.view.get('topicPermissions', rowKey(user, vhost, exchange))?.[kind];
     if (pattern === undefined) return true;
     // A pattern that only excludes some keys matches `#` too.
     if (kind === 'write' && routingKey === ANY_KEY) return MATCHES_ALL.test(pattern);
     const id = clientId === null ? '' : `:${clientId}`;
-    const key = rowKey('topic', kind, user, vhost, exchange, routingKey, id, question.topic ?? '');
+    const key = rowKey('topic', kind, user, vhost, exchange, routingKey, id, topic ?? '');
     const known = this.verdicts.get(key);
     if (known !== undefined) return known;
     if (mayWait && this.runSteps >= RUN_STEPS_MAX) throw new Undecided(nextTurn());
@@ -180,38 +191,18 @@ export class InternalPermissions implements MetadataListener, Cache {
     const variables = kind === 'read' ? withoutWildcards(given) : given;
     const place = `topic ${kind} permission of user '${user}' on ${resourceText('exchange', exchange, vhost)}`;
     if (!this.matches(expandVariables(pattern, variables), routingKey, place)) return this.keep(key, false);
+    if (this.ownerOf(question) !== null) return this.keep(key, false);
     const values = valuesIn(pattern, variables);
-    const topic = question.topic ?? (values.includes(user) ? this.topicOfLongerName(question) : null);
     if (topic === null || values.length === 0) return this.keep(key, true);
     const byLevels = expandVariables(this.levelPatterns.getOrInsertComputed(pattern, levelPattern), variables, asLevel);
     return this.keep(key, this.matches(byLevels, markedKey({ routingKey, topic }, values), place));
   }
 
-  /**
-   * A key does not tell `ann/lee` from `ann.lee`. If the user's name continues as that of another user of the exchange,
-   * returns the topic in which that name is one level.
-   */
-  private topicOfLongerName({ user, vhost, exchange, routingKey }: TopicQuestion): string | null {
-    let topic = asLevel(routingKey);
-    let isLonger = false;
-    for (let at = routingKey.indexOf(user); at !== -1 && user !== ''; at = routingKey.indexOf(user, at + 1)) {
-      let end = at + user.length;
-      const rest = routingKey.slice(end).split('.');
-      for (let count = 2; rest[0] === '' && count <= rest.length; count++) {
-        const name = user + rest.slice(0, count).join('.');
-        this.runSteps += name.length;
-        if (this.view.get('topicPermissions', rowKey(name, vhost, exchange)) === null) continue;
-        end = at + name.length;
-        isLonger = true;
-      }
-      topic = topic.slice(0, at) + routingKey.slice(at, end) + topic.slice(end);
-    }
-    return isLonger ? topic : null;
-  }
-
   /** Empties the cache if one of the tables that it depends on has changed. */
   onChanges(changes: readonly Change[]): void {
-    if (changes.some(({ table }) => table === 'topicPermissions')) this.knownShorterNames = null;
+    for (const { table, after } of changes) {
+      if (table === 'topicPermissions' && this.knownLongerNames?.follow(after) === false) this.knownLongerNames = null;
+    }
     for (const { table } of changes) {
       if (table === 'users' || table === 'permissions' || table === 'topicPermissions' || table === 'vhosts') {
         this.verdicts.clear();
@@ -243,12 +234,16 @@ export class InternalPermissions implements MetadataListener, Cache {
     const pattern = this.patternOf(text, place);
     if (pattern === null) return false;
     const outcome = pattern.test(subject);
-    if (this.runSteps === 0 && pattern.lastStepCount > 0) queueMicrotask(this.endRun);
-    this.runSteps += pattern.lastStepCount;
+    this.spend(pattern.lastStepCount);
     if (outcome === 'too-complex') {
       this.onNote(`${place}: the pattern '${text}' takes too many steps on '${subject}', which counts as refused`);
     }
     return outcome === 'match';
+  }
+
+  private spend(steps: number): void {
+    if (this.runSteps === 0 && steps > 0) queueMicrotask(this.endRun);
+    this.runSteps += steps;
   }
 
   /**

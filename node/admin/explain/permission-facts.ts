@@ -8,6 +8,7 @@ import { InternalPermissions } from '../../access/internal-permissions.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { DEFAULT_EXCHANGE_ALIAS } from '../../broker/base/names.ts';
 import type { PermissionState } from './queue/queue-state.ts';
+import type { RouteState } from './route/explain-route.ts';
 
 /** @throws AdminRefusal no-user */
 export function permissionOf(view: MetadataView, user: string, vhost: string, name: string): PermissionState {
@@ -28,9 +29,12 @@ export function publisherOf(
   { vhost, exchange }: { readonly vhost: string; readonly exchange: string },
   routingKeys: readonly string[],
   isTopic: boolean,
-): { readonly user: string; readonly mayWrite: boolean; readonly refusedKey: string | null } {
+): NonNullable<RouteState['publisher']> {
   const { write } = permissionOf(view, user, vhost, exchange === '' ? DEFAULT_EXCHANGE_ALIAS : exchange);
   const permissions = new InternalPermissions(view, () => {});
   const isRefused = (key: string): boolean => !permissions.isTopicAllowed(user, vhost, exchange, 'write', key, null);
-  return { user, mayWrite: write, refusedKey: isTopic ? (routingKeys.find(isRefused) ?? null) : null };
+  const refusedKey = isTopic ? (routingKeys.find(isRefused) ?? null) : null;
+  if (refusedKey === null) return { user, mayWrite: write, refusedKey };
+  const keyOwner = permissions.ownerOf({ user, vhost, exchange, kind: 'write', routingKey: refusedKey, topic: null });
+  return { user, mayWrite: write, refusedKey, keyOwner };
 }

@@ -111,7 +111,7 @@ export class TopicTrie {
     } else if (topic === null && rights !== null && hasAny(routingKey, rights.shorterNames)) {
       for (const binding of bindingsOf(found)) {
         walk.stepsLeft--;
-        if (!rights.isOfLongerName(binding.definition, routingKey)) matches.take(binding);
+        if (rights.longerOwnerOf(binding.definition, routingKey) === null) matches.take(binding);
       }
       found.length = 0;
     }

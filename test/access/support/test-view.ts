@@ -19,13 +19,18 @@ export class TestView implements MetadataView {
   readonly tables: Tables = { users: new Map(), permissions: new Map(), topicPermissions: new Map() };
 
   get<T extends TableName>(table: T, key: string): MetadataTables[T] | null {
-    const rows: Partial<{ [N in TableName]: ReadonlyMap<string, MetadataTables[N]> }> = this.tables;
-    return rows[table]?.get(key) ?? null;
+    return this.tableOf(table)?.get(key) ?? null;
   }
 
-  rows(): never {
-    throw new Error('access reads single rows');
+  rows<T extends TableName>(table: T): IterableIterator<MetadataTables[T]> {
+    return this.tableOf(table)?.values() ?? [].values();
   }
+
+  private tableOf<T extends TableName>(table: T): ReadonlyMap<string, MetadataTables[T]> | undefined {
+    const tables: Partial<{ [N in TableName]: ReadonlyMap<string, MetadataTables[N]> }> = this.tables;
+    return tables[table];
+  }
+
   size(): number {
     return 0;
   }
