@@ -120,6 +120,7 @@ export async function loadBroker(
     defaultQueueType: values.defaultQueueType,
     isRedeclarationRelaxed: values.isRedeclarationRelaxed,
     sessionExchange: values.sessionExchange,
+    checksIndirectTopics: values.checksIndirectTopics,
     topicRights: permissions,
     channelsMax: values.nodeChannelsMax,
     nodeLimits: values,

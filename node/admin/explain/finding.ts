@@ -39,7 +39,10 @@ export interface Viewer {
   readonly vhosts: readonly string[];
   readonly seesNodes: boolean;
   /** Returns whether the user could consume messages with this routing key. Only then may the user see the key. */
-  mayRead(exchange: ExchangeDefinition, routingKey: string): Promise<boolean>;
+  mayRead(
+    exchange: { readonly definition: ExchangeDefinition; readonly hasTopicPermissions: boolean },
+    routingKey: string,
+  ): Promise<boolean>;
 }
 
 export interface RouteQuestion {

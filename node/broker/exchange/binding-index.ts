@@ -6,7 +6,7 @@ import type * as api from '../../plugin-api/exchange.ts';
 import { Binding } from './binding.ts';
 import { DirectTable } from './direct.ts';
 import type { BindingTable } from './exchange.ts';
-import { Matches, TOPIC_STEPS_MAX } from './matches.ts';
+import { Matches, TOPIC_STEPS_MAX, type TopicRights } from './matches.ts';
 import { TopicTable } from './topic.ts';
 
 /** A binding of the plugin, under the key that the plugin chose. */
@@ -31,8 +31,15 @@ class Finder extends Matches {
   }
 }
 
-/** @param originalOf returns the binding of which the plugin has a copy */
-export function createIndex(type: string, seed: number, originalOf: (copy: api.Binding) => Binding): api.BindingIndex {
+/** The table of the plugin, as an index sees it. */
+export interface IndexOwner {
+  /** Returns the binding of which the plugin has a copy. */
+  originalOf(copy: api.Binding): Binding;
+  /** Those of the message that is being routed. */
+  readonly rights: TopicRights | null;
+}
+
+export function createIndex(type: string, seed: number, owner: IndexOwner): api.BindingIndex {
   if (type !== 'direct' && type !== 'topic') throw new Error(`index type '${type}': expected direct or topic`);
   const table: BindingTable = type === 'direct' ? new DirectTable() : new TopicTable(seed);
   const entries = new Map<api.Binding, Entry>();
@@ -40,7 +47,7 @@ export function createIndex(type: string, seed: number, originalOf: (copy: api.B
   return {
     add(copy, key = copy.routingKey) {
       if (entries.has(copy)) throw new Error('a binding can be added to an index only once');
-      const entry = new Entry(originalOf(copy), copy, key);
+      const entry = new Entry(owner.originalOf(copy), copy, key);
       entries.set(copy, entry);
       table.add(entry);
     },
@@ -52,6 +59,7 @@ export function createIndex(type: string, seed: number, originalOf: (copy: api.B
     },
     find(routingKey) {
       finder.copies = [];
+      finder.rights = owner.rights;
       finder.topicStepsLeft = TOPIC_STEPS_MAX;
       table.match(routingKey, finder);
       return finder.copies;

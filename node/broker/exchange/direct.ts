@@ -33,6 +33,5 @@ export class DirectTable implements BindingTable {
 
 export const directType: ExchangeType = {
   name: 'direct',
-  hasTopicPermissions: false,
   createTable: () => new DirectTable(),
 };

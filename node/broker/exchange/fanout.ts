@@ -22,6 +22,5 @@ export class FanoutTable implements BindingTable {
 
 export const fanoutType: ExchangeType = {
   name: 'fanout',
-  hasTopicPermissions: false,
   createTable: () => new FanoutTable(),
 };

@@ -41,7 +41,6 @@ export class HeadersTable implements BindingTable {
 
 export const headersType: ExchangeType = {
   name: 'headers',
-  hasTopicPermissions: false,
   createTable: () => new HeadersTable(),
   checkBinding: (binding) => checkHeadersBinding(binding.arguments),
 };

@@ -13,7 +13,7 @@ import { resourceText } from '../../../proto/base/text/resource-text.ts';
 import { preconditionFailed } from '../base/refusal.ts';
 import type { EffectivePolicy } from '../queue/settings/arguments.ts';
 import type { Binding } from './binding.ts';
-import { createIndex } from './binding-index.ts';
+import { createIndex, type IndexOwner } from './binding-index.ts';
 import {
   type BindingTable,
   cannotRoute,
@@ -21,7 +21,7 @@ import {
   type ExchangeType,
   type TableContext,
 } from './exchange.ts';
-import type { Matches } from './matches.ts';
+import type { Matches, TopicRights } from './matches.ts';
 import { fieldsOf, PluginRoute } from './plugin-route.ts';
 import { UnknownExchangeType } from './unknown-type.ts';
 
@@ -36,7 +36,6 @@ const NO_POLICY = Object.freeze({});
 
 export class PluginExchangeType implements ExchangeType {
   readonly name: string;
-  readonly hasTopicPermissions = false;
   readonly hasBase: boolean;
   readonly run: ExchangeType['run'];
   readonly type: api.ExchangeType;
@@ -107,8 +106,9 @@ export class PluginExchangeType implements ExchangeType {
   }
 }
 
-class PluginTable implements BindingTable {
+class PluginTable implements BindingTable, IndexOwner {
   readonly readsExtraKeys = true;
+  rights: TopicRights | null = null;
   private readonly plugin: PluginExchangeType;
   private readonly context: TableContext;
   private readonly onFault: (error: Error) => void;
@@ -123,6 +123,7 @@ class PluginTable implements BindingTable {
   private base: BindingTable | null = null;
   private newest: BindingDefinition | null = null;
   private fault: string | null = null;
+  private hasTopicIndex = false;
 
   constructor(plugin: PluginExchangeType, context: TableContext, onFault: (error: Error) => void) {
     this.plugin = plugin;
@@ -134,6 +135,10 @@ class PluginTable implements BindingTable {
       const base = plugin.baseOf(context.exchange);
       this.base = base?.createTable({ ...context, exchange: { ...context.exchange, type: base.name } }) ?? null;
     });
+  }
+
+  get routesByTopics(): boolean {
+    return this.hasTopicIndex || this.base?.routesByTopics === true;
   }
 
   add(binding: Binding): void {
@@ -163,6 +168,7 @@ class PluginTable implements BindingTable {
       matches.fail(this.fault!);
       return;
     }
+    this.rights = matches.rights;
     route.begin(matches, routingKey, this.base);
     try {
       const isCacheable = table.isCacheable === true;
@@ -175,7 +181,7 @@ class PluginTable implements BindingTable {
     route.end();
   }
 
-  private readonly originalOf = (copy: api.Binding): Binding => {
+  readonly originalOf = (copy: api.Binding): Binding => {
     const original = this.originals.get(copy);
     if (original === undefined) throw new Error('expected a binding that was added to this table and not removed');
     return original;
@@ -184,7 +190,10 @@ class PluginTable implements BindingTable {
   private build(): void {
     const { exchange, seed } = this.context;
     this.change('createTable', () => {
-      const indexOf = (type: string) => createIndex(type, seed, this.originalOf);
+      const indexOf = (type: string) => {
+        this.hasTopicIndex ||= type === 'topic';
+        return createIndex(type, seed, this);
+      };
       const table = synchronous(this.plugin.type.createTable(this.plugin.copyOf(exchange), indexOf));
       if (![table?.add, table?.remove, table?.match].every((member) => typeof member === 'function')) {
         throw new Error('expected an object with the functions add, remove and match');

@@ -8,6 +8,7 @@ import type { Matches } from './matches.ts';
 import { TopicTrie } from './topic-trie.ts';
 
 export class TopicTable implements BindingTable {
+  readonly routesByTopics = true;
   private readonly trie: TopicTrie;
 
   constructor(seed: number) {
@@ -33,6 +34,5 @@ export class TopicTable implements BindingTable {
 
 export const topicType: ExchangeType = {
   name: 'topic',
-  hasTopicPermissions: true,
   createTable: ({ seed }) => new TopicTable(seed),
 };

@@ -10,7 +10,6 @@ import { type BindingTable, cannotRoute, type Exchange, type ExchangeType, type 
 
 export class UnknownExchangeType implements ExchangeType {
   readonly name: string;
-  readonly hasTopicPermissions = false;
 
   constructor(name: string) {
     this.name = name;

@@ -4,7 +4,7 @@
  */
 
 import { type ResourceKind, resourceText } from '../../../proto/base/text/resource-text.ts';
-import { ANY_KEY, type PermissionKind } from '../../access/access.ts';
+import type { PermissionKind } from '../../access/access.ts';
 import { DEFAULT_EXCHANGE_ALIAS } from '../base/names.ts';
 import { accessRefused, Refusal } from '../base/refusal.ts';
 import type { Exchange } from '../exchange/exchange.ts';
@@ -42,12 +42,13 @@ export function checkPermission(identity: Caller, permission: PermissionKind, ki
 
 /** Checks that the user may learn about an object, which any permission allows. @throws Refusal access-refused */
 export function checkAnyPermission(identity: Caller, kind: ResourceKind, name: string): void {
-  const first = permissionRefusal(identity, 'configure', kind, name);
-  let refusal = first;
-  for (const permission of ['read', 'write'] as const) {
-    if (refusal?.kind === 'access-refused') refusal = permissionRefusal(identity, permission, kind, name);
+  for (const permission of ['configure', 'read', 'write'] as const) {
+    const refusal = permissionRefusal(identity, permission, kind, name);
+    if (refusal === null) return;
+    if (refusal.kind !== 'access-refused') throw refusal;
   }
-  if (refusal !== null) throw refusal.kind === 'access-refused' ? first : refusal;
+  const what = `access to ${resourceText(kind, name, identity.vhost)} refused for user '${identity.user}'`;
+  throw accessRefused(identity.rights, `${what}: it needs the configure, write or read permission`);
 }
 
 /** Returns the refusal if a topic permission forbids the routing key, otherwise null. */
@@ -58,25 +59,22 @@ export function topicRefusal(
   routingKey: string,
   topic: string | null = null,
 ): Refusal | null {
-  if (!exchange.type.hasTopicPermissions) return null;
-  const { user, vhost, rights } = identity;
-  const name = exchange.definition.name;
-  if (rights.isTopicAllowed(vhost, name, permission, routingKey, identity.clientId ?? null, topic)) return null;
-  const what = `topic '${routingKey}' in ${resourceText('exchange', name, vhost)}`;
-  return accessRefused(rights, `${permission} access to ${what} refused for user '${user}'`);
+  if (!exchange.hasTopicPermissions) return null;
+  return keyRefusal(identity, permission, exchange.definition.name, routingKey, topic);
 }
 
-/**
- * Checks a new way on which messages enter an exchange without a publisher: as dead letters, as unroutable messages, or
- * through a binding. Its user needs the topic permission for every key that can take this way.
- * @param exchange absent if it does not exist yet
- * @param routingKey null if the messages keep their keys
- * @throws Refusal access-refused
- */
-export function checkWayInto(identity: Identity, exchange: Exchange | undefined, routingKey: string | null): void {
-  const refusal = exchange === undefined ? null : topicRefusal(identity, 'write', exchange, routingKey ?? ANY_KEY);
-  if (refusal === null) return;
-  throw routingKey === null ? explained(refusal, ': messages with any key could take this way') : refusal;
+/** Like `topicRefusal`, whatever the type of the exchange is. */
+export function keyRefusal(
+  identity: Identity,
+  permission: 'write' | 'read',
+  exchange: string,
+  routingKey: string,
+  topic: string | null = null,
+): Refusal | null {
+  const { user, vhost, rights } = identity;
+  if (rights.isTopicAllowed(vhost, exchange, permission, routingKey, identity.clientId ?? null, topic)) return null;
+  const what = `topic '${routingKey}' in ${resourceText('exchange', exchange, vhost)}`;
+  return accessRefused(rights, `${permission} access to ${what} refused for user '${user}'`);
 }
 
 /** Adds a reason to the text of a denial. */

@@ -37,6 +37,8 @@ export interface SessionContext extends PublisherContext {
   readonly isRedeclarationRelaxed: (queueId: number) => boolean;
   /** The exchange whose topic permissions protect the queues of MQTT sessions. */
   readonly sessionExchange: string;
+  /** False if only the ways into `sessionExchange` need a topic permission (`declare/ways-in.ts`). */
+  readonly checksIndirectTopics: boolean;
   readonly nodeLimits: NodeLimits;
   readonly channelLimits: ChannelLimits;
   readonly ended: EndedConnections;

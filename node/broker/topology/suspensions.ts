@@ -20,7 +20,7 @@ const SELECTED_USERS_MAX = 8;
 
 /** The subscription of an MQTT session is judged as MQTT does it, with its client id and its filter. */
 export function isSuspended({ definition, source }: Binding, rights: TopicRights | null): boolean {
-  if (rights === null || !source.type.hasTopicPermissions || definition.isExternal === true) return false;
+  if (rights === null || !source.hasTopicPermissions || definition.isExternal === true) return false;
   const clientId = clientOf(definition);
   const filter = clientId === null ? null : findField(definition.arguments, FILTER_ARGUMENT);
   return !rights.allowsBinding(definition, clientId, filter?.t === 'S' ? filter.v : null);
@@ -28,7 +28,7 @@ export function isSuspended({ definition, source }: Binding, rights: TopicRights
 
 /** Returns the bindings that may depend on the permissions of these users. Those of `ann` depend on `ann.lee` too. */
 export function bindingsUnder(source: Exchange, users: readonly string[]): Binding[] {
-  const all = source.type.hasTopicPermissions ? [...source.bindingsFrom] : [];
+  const all = source.hasTopicPermissions ? [...source.bindingsFrom] : [];
   if (users.length > SELECTED_USERS_MAX) return all;
   return all.filter(({ definition }) => users.some((user) => user.includes(definition.user)));
 }

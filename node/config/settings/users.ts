@@ -88,6 +88,12 @@ export const userSettings = {
     default: false,
     doc: 'Lets guest log in from private and link-local addresses too. The Docker image sets it. It has no effect if `loopback_users` is set.',
   }),
+  checksIndirectTopics: scalar({
+    key: 'topic_permissions.check_indirect',
+    type: boolean,
+    default: true,
+    doc: 'Whether a new dead-letter exchange, alternate exchange or binding that leads into a topic exchange needs the [topic permission](../operating/security.md) to write. With false, a user can send any routing key on these ways. The check always applies to `mqtt.exchange`.',
+  }),
   passwordHashing: scalar({
     key: 'password_hashing_module',
     type: oneOf(

@@ -107,6 +107,7 @@ test('an index finds bindings as a topic or direct exchange does, under the keys
       },
     });
     await world.exchange('x', 'x-any-case');
+    assert.equal(world.broker.topology.vhosts.get('/')!.exchanges.get('x')!.hasTopicPermissions, kind === 'topic');
     await world.bind('x', 'a', 'EU.*');
     await world.bind('x', 'b', 'eu.Paris');
     assert.deepEqual([world.send('x', 'eu.PARIS'), world.send('x', 'us.paris')], [forPattern, '']);

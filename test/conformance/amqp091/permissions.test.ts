@@ -106,7 +106,7 @@ describe('permissions', { concurrency: true }, () => {
     const existing = { queue: await guest.declareQueue(), exchange: await guest.declareExchange('direct') };
     for (const kind of ['queue', 'exchange'] as const) {
       for (const name of [existing[kind], 'missing']) {
-        const text = `ACCESS_REFUSED - configure access to ${kind} '${name}' in vhost '/' refused for user '${user}'`;
+        const text = `ACCESS_REFUSED - access to ${kind} '${name}' in vhost '/' refused for user '${user}': it needs the configure, write or read permission`;
         await channel.refused(`${kind}.declare`, { [kind]: name, passive: true }, 403, text);
       }
     }

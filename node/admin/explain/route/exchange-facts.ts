@@ -29,7 +29,7 @@ export async function exchangeStateOf(
   const missed: MissedKey[] = [];
   for (const key of merged(keys)) {
     await slices.pause();
-    const isVisible = viewer === null || (await viewer.mayRead(definition, key.routingKey));
+    const isVisible = viewer === null || (await viewer.mayRead(exchange, key.routingKey));
     missed.push({ ...key, isVisible, near: isVisible ? nearBinding(exchange, key.routingKey) : null });
   }
   return {

@@ -130,12 +130,12 @@ async function viewerOf(request: ApiRequest, operations: BrokerOperations): Prom
   return {
     vhosts: [...(await listedVhosts(request, operations)), ...ofStatics],
     seesNodes: user.has('monitoring'),
-    mayRead: ({ vhost, name, type }, routingKey) =>
+    mayRead: ({ definition: { vhost, name }, hasTopicPermissions }, routingKey) =>
       whenDecided(
         () =>
           user.has('administrator') ||
           (user.rights.isAllowed(vhost, 'read', 'exchange', name || DEFAULT_EXCHANGE_ALIAS) &&
-            (type !== 'topic' || user.rights.isTopicAllowed(vhost, name, 'read', routingKey, null))),
+            (!hasTopicPermissions || user.rights.isTopicAllowed(vhost, name, 'read', routingKey, null))),
       ),
   };
 }

@@ -131,11 +131,13 @@ function GrantForm({ isTopic, ...given }: Partial<TopicPermission> & { readonly 
     if (present !== undefined) for (const right of rights) patterns[right].value = present[right];
     return present;
   }, [present && pathOf(key)]);
-  const exchanges = useApi<readonly { name: string; type: string }[]>(
-    isTopic && vhost.value !== '' ? path`exchanges/${vhost.value}?columns=name,type` : null,
+  const exchanges = useApi<readonly { name: string; type: string; arguments?: Record<string, unknown> }[]>(
+    isTopic && vhost.value !== '' ? path`exchanges/${vhost.value}?columns=name,type,arguments` : null,
     once,
   );
-  const topics = (exchanges.data ?? []).filter(({ type }) => type === 'topic').map(({ name }) => name);
+  const topics = (exchanges.data ?? [])
+    .filter((it) => it.type === 'topic' || it.arguments?.['x-delayed-type'] === 'topic')
+    .map(({ name }) => name);
   const change = (): Change => {
     if (key.user === '' || key.vhost === '') throw new Error('Choose a user and a virtual host.');
     if (key.exchange === '' && given.exchange === undefined) throw new Error('Choose an exchange.');
