@@ -5,6 +5,7 @@ import { connect } from 'node:net';
 import type { BehaviourName } from '../../../cluster/metadata/quorum-behaviour.ts';
 import { compilePattern } from '../../../proto/base/patterns/pattern.ts';
 import { errorText } from '../../../proto/base/text/error-text.ts';
+import { checksWaysInto } from '../../broker/sessions/declare/ways-in.ts';
 import type { ServedNode } from '../../plugin-host/built-in.ts';
 import { parseUri } from '../../plugin-host/links/uri.ts';
 import { ChunkReader } from './chunk-reader.ts';
@@ -16,6 +17,7 @@ import { OTHER_LIMITS, OTHER_LIMITS_REMEDY, otherLimits } from './limits.ts';
 import { findNodes, greetingOf, isOfCluster, isOpen, listenersOf, membersOf, type Overview, urlOf } from './nodes.ts';
 import { type Access, allStored, quotedName } from './plan.ts';
 import { findingsOfNodes, findingsOfProtection, type OldBroker } from './protection.ts';
+import { findingsOfRefusals } from './refusals.ts';
 import type { Targets } from './relays.ts';
 import {
   behaviourOfSource,
@@ -185,6 +187,10 @@ export async function check(node: ServedNode, source: Source, access: Access): P
       ),
       ...findingsOfNodes(old, access),
       ...findingsOfProtection(old, warren, access),
+      ...(await findingsOfRefusals(all, live, {
+        checksWaysInto: (exchange) => checksWaysInto(node.config.values, exchange),
+        isPassiveFree: behaviour < '4.3',
+      })),
       ...findingsOfBehaviour(behaviour, view),
       ...findingsOfCopies(copies),
       ...findingOf(

@@ -24,8 +24,14 @@ export type Finding = {
   readonly remedy: string;
 };
 
-export function findingOf(kind: Finding['kind'], names: readonly string[], text: string, remedy: string): Finding[] {
-  return names.length === 0 ? [] : [{ kind, names: names.slice(0, NAMES_MAX), count: names.length, text, remedy }];
+export function findingOf(
+  kind: Finding['kind'],
+  names: readonly string[],
+  text: string,
+  remedy: string,
+  namesMax = NAMES_MAX,
+): Finding[] {
+  return names.length === 0 ? [] : [{ kind, names: names.slice(0, namesMax), count: names.length, text, remedy }];
 }
 
 /** Returns the value of an argument or of the policy. */

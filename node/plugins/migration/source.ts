@@ -47,6 +47,7 @@ export interface SourceQueue extends QueueName {
 
 export interface SourceExchange extends QueueName {
   readonly type: string;
+  readonly arguments?: Readonly<Record<string, unknown>>;
   readonly messages_delayed?: number;
 }
 
