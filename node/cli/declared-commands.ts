@@ -38,13 +38,14 @@ export async function askForCommands(options: CliOptions, world: CliWorld): Prom
 export function commandOf(operation: Description & Partial<CoreOperation>): CliCommand {
   const { name, summary, method, banner, previewBy, report, group = listOperations.group } = operation;
   const fields = Object.entries(operation.fields ?? {}).map(([key, field]) => ({ ...field, name: key }));
-  const positional = fields.filter(isArgument);
-  const flags = fields.filter((field) => field.type !== 'vhost' && !isArgument(field)).map(usageOf);
+  const required = fields.filter(isArgument);
+  const positional = [...required, ...fields.filter((field) => field.name === operation.lastArgument)];
+  const flags = fields.filter((field) => field.type !== 'vhost' && !positional.includes(field)).map(usageOf);
   const hasPreview = previewBy !== undefined;
   const usage = operation.usage ?? fields.map((field) => bracketed(field)).join(' ');
   const inputOf = (args: readonly string[], options: CliOptions): OperationInput => {
     const texts = fields.flatMap((field) => {
-      const own = isArgument(field) ? args[positional.indexOf(field)] : options.own[optionOf(field)];
+      const own = positional.includes(field) ? args[positional.indexOf(field)] : options.own[optionOf(field)];
       const text = field.type === 'vhost' ? options.vhost : own;
       // An unset variable of a script stands for the default. A number without a default may be a guard.
       if (text === '' && typeof field.default === 'number') return [];
@@ -63,7 +64,7 @@ export function commandOf(operation: Description & Partial<CoreOperation>): CliC
     summary,
     usage: hasPreview ? `${usage} [--dry-run]` : usage,
     details: method === undefined ? fields.map(helpOf).join('') : '',
-    args: positional.length,
+    args: [required.length, positional.length],
     flags,
     check: (args, options) => void inputOf(args, options),
     banner: (args, options, node) => (isDryRun(options) ? null : (banner?.(inputOf(args, options), node) ?? null)),
@@ -125,7 +126,8 @@ function printResult(context: CommandContext, result: Json): void {
   else if (result !== null) context.print(items.map((item) => `${tableCell(item)}\n`).join(''));
 }
 
-function printPreview({ print, say, isJson }: CommandContext, reply: Fields, takesCount: boolean): void {
+/** Prints the lines of a `PreviewReply`. */
+export function printPreview({ print, say, isJson }: CommandContext, reply: Fields, takesCount = false): void {
   const { until, count } = reply;
   const [effects, changes] = [textsOf(reply, 'effects'), textsOf(reply, 'changes')];
   const more = numberOf(reply, 'changeCount') - changes.length;

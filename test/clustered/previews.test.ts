@@ -1,6 +1,9 @@
 /** Previews on three real processes of which one is killed. */
 import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { test } from 'node:test';
+import { temporaryFolder } from '../support/temporary-folder.ts';
 import { eventually } from '../support/wait-for.ts';
 import { bodies, clientOf, control, LocalCluster, publish } from './support/local-cluster.ts';
 
@@ -34,9 +37,16 @@ test('a preview counts the messages and clients of other nodes, and says what it
   assert.match(await control(first, 'set_policy', 'r', '^read$', keys, '--dry-run'), unaffected);
   assert.match(await control(first, 'explain', 'queue', 'read'), /2 dropped: purged/);
 
+  const permissions = [{ user: 'guest', vhost: '/', configure: '', write: '', read: '' }];
+  const file = join(temporaryFolder('previews'), 'narrow.json');
+  writeFileSync(file, JSON.stringify({ permissions }));
+  const narrowing = () => control(first, 'import_definitions', file, '--dry-run');
+  assert.match(await narrowing(), /Closes 1 consumer: 'nest'/);
+
   process.kill(third.pid, 'SIGKILL');
   await eventually('true', async () => String((await preview()).includes(`${third.nodeName} did not answer`)));
   assert.match(await preview(), /4 messages will be dropped from 1 queue.*\n.*1 unavailable queue cannot be counted/);
+  assert.match(await narrowing(), /Closes 1 consumer: 'nest'.*did not answer/s);
   const ttl = await control(first, 'set_policy', 'p', '^down$', '{"message-ttl":1000}', '--dry-run');
   assert.match(ttl, /problem: The messages of 1 unavailable queue cannot be counted/);
   const dryRun = (line: string) => control(first, ...line.split(' '), '--dry-run').catch(String);

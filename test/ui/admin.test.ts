@@ -271,6 +271,18 @@ test('definitions are imported after a preview, and exported', async (t) => {
   }
 });
 
+test('an import that narrows a permission shows the lost rights', async () => {
+  await api.ok('PUT', '/api/users/narrowed', { password: 'pw', tags: '' });
+  await api.ok('PUT', '/api/permissions/%2F/narrowed', { configure: '', write: '^amq.topic$', read: '' });
+  await open('#/definitions');
+  const permissions = [{ user: 'narrowed', vhost: '/', configure: '', write: '', read: '' }];
+  const buffer = Buffer.from(JSON.stringify({ permissions }));
+  await page.getByLabel('Definitions file').setInputFiles({ name: 'rights', mimeType: 'text/plain', buffer });
+  await sees('A refused publish closes its channel');
+  await sees("User 'narrowed': Cannot publish.");
+  await api.ok('DELETE', '/api/users/narrowed');
+});
+
 test('an import that replaces the own password asks first, and reports its result on the login page', async (t) => {
   await api.ok('PUT', '/api/users/importer', { password: 'old', tags: 'administrator' });
   const own = await newPage({ user: 'importer', password: 'old' });

@@ -13,6 +13,7 @@ import { reasonOf, refusalLines } from '../definitions/plan.ts';
 import { changeLine } from '../definitions/preview.ts';
 import type { NodeParts } from '../node-parts.ts';
 import { LINK_STATE } from '../parameters/stored-parameters.ts';
+import { allLines } from '../previews/lines.ts';
 import type { Header, Row, SavedQueue } from './header.ts';
 
 /** Number of commands that are proposed together. */
@@ -26,6 +27,8 @@ export class RestoredDefinitions {
   readonly problems = new Set<string>();
   /** One line for each change that a dry run has found. */
   readonly changes: string[] = [];
+  /** The preview of the permissions that a dry run would change. */
+  readonly effects: string[] = [];
   private readonly leftOut = new Set<string>();
   private readonly parts: NodeParts;
   private readonly operations: DefinitionOperations;
@@ -118,6 +121,7 @@ export class RestoredDefinitions {
     const leaderOf = () => nodes[(nodes.indexOf(parts.nodeId) + this.placedCount++) % nodes.length];
     const preview = this.isDryRun ? await operations.previewRestore(lists) : null;
     for (const change of preview?.changes ?? []) this.changes.push(changeLine(change));
+    if (preview?.permissions) this.effects.push(...allLines(preview.permissions));
     const { problems, leftOut } = preview ?? (await operations.restore(lists, leaderOf));
     for (const problem of problems) this.problems.add(problem);
     for (const key of leftOut) this.leftOut.add(key);

@@ -106,7 +106,9 @@ export class Restore {
       this.definitions.checkComplete(notes);
       return {
         notes,
-        lines: [this.definitions.changes, this.queueLines()].flatMap((lines) => shortened(lines, LINES_MAX)),
+        lines: [this.definitions.changes, this.definitions.effects, this.queueLines()].flatMap((lines) =>
+          shortened(lines, LINES_MAX),
+        ),
         summary: this.summary(reader.messageCount),
       };
     } catch (error) {

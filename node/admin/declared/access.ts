@@ -89,6 +89,19 @@ export const accessOperations: readonly CoreOperation[] = [
       return { warnings: await suspensionWarnings(permission, objects) };
     },
   }),
+  previewable({
+    name: 'clear_topic_permissions',
+    group: 'Access Control',
+    summary: 'Clears user topic permissions for a vhost or exchange',
+    fields: { vhost: VHOST, user: TEXT, exchange: { type: 'string' } },
+    usage: '[--vhost <vhost>] <username> [<exchange>]',
+    lastArgument: 'exchange',
+    banner: ({ vhost, user, exchange }) =>
+      `Clearing topic permissions${exchange === null ? '' : ` on "${exchange}"`} for user "${user}" in vhost "${vhost}" ...`,
+    method: 'ClearTopicPermissions',
+    previewBy: 'operation',
+    run: ({ vhost, user, exchange }, { users }) => users.clearTopicPermissions(vhost, user, exchange),
+  }),
   change({
     name: 'clear_auth_backend_cache',
     group: 'Access Control',

@@ -20,6 +20,8 @@ export interface CoreOperation<Fields extends OperationFields = OperationFields,
   readonly group: string;
   /** Replaces the usage line that is derived from the fields. */
   readonly usage?: string;
+  /** An optional field that warrenctl takes after the required ones, instead of as an option. */
+  readonly lastArgument?: string;
   banner?(input: OperationInput<Fields>, nodeName: string): string;
   /** Prints the reply of `method`. */
   report?(reply: Readonly<Record<string, unknown>>, say: (text: string) => void, warn: (text: string) => void): void;

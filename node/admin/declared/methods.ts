@@ -7,7 +7,7 @@ import { type Fields, textField } from '../admin-codec.ts';
 import { describeCall } from '../audit/admin-audit.ts';
 import { change, question, throwForOperator } from '../method-kinds.ts';
 import type { AdminMethod, BrokerOperations } from '../operations.ts';
-import type { Preview, PreviewedObject } from '../previews/preview.ts';
+import { lineOf, summaryLines } from '../previews/lines.ts';
 import { auditedInput, coreOperations, genericOperations } from './all.ts';
 import { callOperation } from './call.ts';
 import type { CoreOperation, Description } from './declaration.ts';
@@ -69,10 +69,6 @@ function givenOf(request: Fields): JsonObject {
   throw new AdminRefusal('invalid', 'input_json: expected a JSON object');
 }
 
-export function summaryLines({ summary, effects }: Preview): readonly string[] {
-  return [summary, ...effects.map(({ severity, sentence }) => `${severity}: ${sentence}`)];
-}
-
 async function previewReply(
   run: CoreOperation['run'],
   input: OperationInput,
@@ -82,10 +78,4 @@ async function previewReply(
   const preview = await broker.preview((operations) => run(input, operations as BrokerOperations, null), null);
   const { objects, object_count: changeCount, dropped_messages: count, until = null } = preview;
   return { changes: objects.map(lineOf), effects: summaryLines(preview), changeCount, count, until };
-}
-
-function lineOf({ kind, name, changes, effects }: PreviewedObject): string {
-  const values = changes.map(({ setting, from, to }) => `${setting} ${from ?? '(none)'} -> ${to ?? '(none)'}`);
-  const sentences = [`${values.join(', ') || 'unchanged'}.`, ...effects.map(({ sentence }) => sentence)];
-  return `${kind} "${name}": ${sentences.join(' ')}`;
 }

@@ -24,7 +24,8 @@ import type { ActingUser } from '../actor.ts';
 import type { Expander, VhostDefaults } from '../defaults/vhost-defaults.ts';
 import { replyTo } from '../metadata-proposer.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
-import type { ImportPreview } from '../previews/preview.ts';
+import type { DeletionContext } from '../previews/deletion-preview.ts';
+import type { DefinitionChange, ImportPreview, Preview } from '../previews/preview.ts';
 import type { TaskOperations } from '../task-operations.ts';
 import { mirrorLossOf } from '../vhosts/named-nodes.ts';
 import { policyWarnings } from '../vhosts/policy-warnings.ts';
@@ -34,7 +35,7 @@ import type { Json } from './document.ts';
 import { checkHeap, withinHeap } from './heap-guard.ts';
 import { withDefaults } from './imported-vhosts.ts';
 import { type ImportPlan, planImport, planRestore, type RestorePlan, reasonOf, refuseIfAny } from './plan.ts';
-import { previewChanges } from './preview.ts';
+import { changedGrantees, previewChanges } from './preview.ts';
 import { queueLimitsIn, withRoomForQueues } from './queue-room.ts';
 import {
   type DefinitionItem,
@@ -69,6 +70,8 @@ export interface ImportOptions {
   readonly user?: ActingUser | null;
   /** Returns the id of the node that counts as the declaring one of a new queue. Default: this node. */
   readonly leaderOf?: (queue: QueueDefinition) => string | undefined;
+  /** Called after the import, with the suspended bindings of the users whose permissions it has changed. */
+  readonly onWarning?: (text: string) => void;
 }
 
 type HashedPlan = ImportPlan & { readonly hash: string | null };
@@ -111,7 +114,15 @@ export class DefinitionOperations {
   async import(input: DefinitionsInput, options: ImportOptions = {}): Promise<readonly string[] | null> {
     const plan = await this.plan(input, options);
     if (plan === null) return null;
+    const { onWarning } = options;
+    const grantees = onWarning ? await runInSlices(changedGrantees(this.parts.metadata.view, plan.items)) : [];
     if (plan.items.length > 0 || plan.hash !== null) await this.apply(plan.items, plan.hash, options.leaderOf);
+    const { objects } = this.parts;
+    for (const [vhost, own] of Map.groupBy(grantees, (grantee) => grantee.vhost)) {
+      const { importWarnings } = await import('../previews/suspensions.ts');
+      const warnings = objects ? await importWarnings({ users: own.map(({ user }) => user), vhost }, objects) : [];
+      for (const text of warnings) onWarning?.(`In vhost '${vhost}': ${text}`);
+    }
     return plan.skipped;
   }
 
@@ -140,13 +151,14 @@ export class DefinitionOperations {
   async previewRestore(lists: Readonly<Record<string, readonly Json[]>>) {
     const { view } = this.parts.metadata;
     const { items, ...result } = await this.planOfBackup(lists);
-    const { changes } = await runInSlices(
+    const { changes, after } = await runInSlices(
       previewChanges(
         view,
         withRoomForQueues(items, view, () => true),
       ),
     );
-    return { ...result, changes };
+    const permissions = await this.previewPermissions(items, this.comparisonWith(after, null));
+    return { ...result, changes, permissions: hasContent(permissions) ? permissions : null };
   }
 
   /** The defaults of vhosts do not apply, because a backup has their limits, policies and permissions. */
@@ -178,24 +190,41 @@ export class DefinitionOperations {
   /** Lists the changes of an import without making them. Throws the same errors as `import`. */
   async preview(input: DefinitionsInput, options: ImportOptions = {}): Promise<ImportPreview> {
     const { items, skipped } = (await this.plan(input, options)) ?? { items: [], skipped: [] };
-    const before = this.parts.metadata.view;
-    const { changes, after } = await runInSlices(previewChanges(before, items));
+    const { changes, after } = await runInSlices(previewChanges(this.parts.metadata.view, items));
     const warnings = await runInSlices(this.warningsOf(items, after));
-    const preview = { changes, skipped, ...(warnings.length > 0 && { warnings }) };
-    const changed = changes.filter(({ kind }) => ['policy', 'operator_policy', 'parameter'].includes(kind));
-    const vhosts = new Set(
-      changed.map(({ vhost }) => vhost ?? '').filter((name) => before.get('vhosts', name) !== null),
-    );
+    const user = options.user ?? null;
+    const policies = await this.previewPolicies(changes, this.comparisonWith(after, user));
+    const permissions = await this.previewPermissions(items, this.comparisonWith(after, user));
+    return {
+      ...{ changes, skipped },
+      ...(warnings.length > 0 && { warnings }),
+      ...(hasContent(policies) && { policies }),
+      ...(hasContent(permissions) && { permissions }),
+    };
+  }
+
+  /** Returns null while the node starts. */
+  private comparisonWith(after: MetadataView, user: ActingUser | null): DeletionContext | null {
     const [objects, tasks] = [this.parts.objects, this.parts.tasks?.()];
-    if (vhosts.size === 0 || objects === undefined || tasks === undefined) return preview;
-    const { previewImportedPolicies } = await import('../previews/policy-preview.ts');
-    const policies = await previewImportedPolicies([...vhosts], {
-      ...{ before, after, objects, tasks },
-      user: options.user ?? null,
-      survey: objects.survey(),
-      slices: new Slices(),
-    });
-    return policies.object_count + policies.effects.length === 0 ? preview : { ...preview, policies };
+    if (objects === undefined || tasks === undefined) return null;
+    const before = this.parts.metadata.view;
+    return { before, after, objects, tasks, user, survey: objects.survey(), slices: new Slices() };
+  }
+
+  private async previewPolicies(changes: readonly DefinitionChange[], context: DeletionContext | null) {
+    const changed = changes.filter(({ kind }) => ['policy', 'operator_policy', 'parameter'].includes(kind));
+    const vhosts = [...new Set(changed.map(({ vhost }) => vhost ?? ''))].filter((name) =>
+      context?.before.get('vhosts', name),
+    );
+    if (context === null || vhosts.length === 0) return null;
+    return (await import('../previews/policy-preview.ts')).previewImportedPolicies(vhosts, context);
+  }
+
+  private async previewPermissions(items: readonly DefinitionItem[], context: DeletionContext | null) {
+    if (context === null) return null;
+    const grantees = await runInSlices(changedGrantees(context.before, items));
+    if (grantees.length === 0) return null;
+    return (await import('../previews/permission-preview.ts')).previewImportedPermissions(grantees, context);
   }
 
   /** @param after the definitions as they would be after the import */
@@ -328,6 +357,10 @@ export class DefinitionOperations {
     const item = items[reply.at];
     refuseIfAny([item === undefined ? reasonOf(reply) : mistakeAt(item, reasonOf(reply))]);
   }
+}
+
+function hasContent(preview: Preview | null): preview is Preview {
+  return preview !== null && preview.object_count + preview.effects.length > 0;
 }
 
 /** Every node holds all definitions, so the heap of this node stands for the others. @throws AdminRefusal */

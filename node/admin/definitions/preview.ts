@@ -5,11 +5,12 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { apply } from '../../../cluster/metadata/apply.ts';
-import type { Change, TableName } from '../../../cluster/metadata/definitions.ts';
+import { type Change, rowKey, type TableName } from '../../../cluster/metadata/definitions.ts';
 import { keyOfRow, TABLE_NAMES } from '../../../cluster/metadata/keys.ts';
 import { MetadataState } from '../../../cluster/metadata/state.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import type { Steps } from '../../base/slices.ts';
+import type { Grantee } from '../previews/permission-preview.ts';
 import type { DefinitionChange } from '../previews/preview.ts';
 import { reasonOf, refuseIfAny } from './plan.ts';
 import { type DefinitionItem, mistakeAt } from './reader.ts';
@@ -51,6 +52,24 @@ export function* previewChanges(
     yield;
   }
   return { changes: found, after: state };
+}
+
+/** Returns the users whose permissions or topic permissions an import changes, in the virtual hosts that exist. */
+export function* changedGrantees(view: MetadataView, items: readonly DefinitionItem[]): Steps<readonly Grantee[]> {
+  const found = new Map<string, Grantee>();
+  for (const { command } of items) {
+    yield;
+    if (command.type !== 'put-permission' && command.type !== 'put-topic-permission') continue;
+    const { permission } = command;
+    const { user, vhost } = permission;
+    const present =
+      'exchange' in permission
+        ? view.get('topicPermissions', rowKey(user, vhost, permission.exchange))
+        : view.get('permissions', rowKey(user, vhost));
+    const isSame = isDeepStrictEqual(present, { ...present, ...permission });
+    if (!isSame && view.get('vhosts', vhost) !== null) found.set(rowKey(user, vhost), { user, vhost });
+  }
+  return [...found.values()];
 }
 
 export function changeLine({ action, kind, name, vhost, fields }: DefinitionChange): string {

@@ -60,4 +60,6 @@ export interface ImportPreview {
   readonly warnings?: readonly string[];
   /** Present if the policies or parameters of the file affect existing queues, exchanges or links. */
   readonly policies?: Preview;
+  /** Present if the permissions or topic permissions of the file affect existing users or bindings. */
+  readonly permissions?: Preview;
 }

@@ -29,6 +29,11 @@ export async function suspensionWarnings({ user, vhost }: TopicPermissionDefinit
   return warningsOf((await judge({ users: [user], vhost }, objects.declared, objects)).suspended, objects);
 }
 
+/** Like `suspensionWarnings`, for the users of an import in one virtual host. */
+export async function importWarnings(grantees: Grantees, objects: ObjectOperations) {
+  return suspensionSentences((await judge(grantees, objects.declared, objects)).suspended, objects);
+}
+
 async function judge({ users, vhost }: Grantees, view: MetadataView, objects: ObjectOperations) {
   const [permissions, slices] = [new InternalPermissions(view, () => {}), new Slices()];
   const found: Record<'suspended' | 'resumed', Binding[]> = { suspended: [], resumed: [] };

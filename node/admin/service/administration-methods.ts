@@ -4,12 +4,12 @@ import { sortedJson } from '../../../proto/amqp091/plain-table.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { attemptRows } from '../access/login-operations.ts';
 import { type Fields, flagOf } from '../admin-codec.ts';
-import { summaryLines } from '../declared/methods.ts';
 import type { ImportOptions } from '../definitions/definition-operations.ts';
 import { changeLine } from '../definitions/preview.ts';
 import { change, list, type Named, question, type Texts, tableOf } from '../method-kinds.ts';
 import type { AdminMethod } from '../operations.ts';
 import type { GlobalParameter } from '../parameters/stored-parameters.ts';
+import { allLines, summaryLines } from '../previews/lines.ts';
 import type { NewVhost } from '../vhosts/vhost-operations.ts';
 
 /** Maximum number of lines in the reply to a dry run. The reply is one gRPC message, whose size is limited. */
@@ -28,9 +28,6 @@ export const administrationMethods: Readonly<Record<string, AdminMethod>> = {
     passwordHash: await users.hashPassword(password),
   })),
   SetUserTags: change(({ users }, { name, tags }: Named & { tags: string[] }) => users.setTags(name, tags)),
-  ClearTopicPermissions: change(({ users }, request: Texts<'vhost' | 'user'> & { exchange?: string }) =>
-    users.clearTopicPermissions(request.vhost, request.user, request.exchange ?? null),
-  ),
 
   RevokeLogin: change(({ logins }, { name }: Named) => logins.revoke(name)),
   TrackLoginAttempts: change(({ logins }, { bySource }: { bySource: boolean }) => logins.trackSources(bySource)),
@@ -70,20 +67,24 @@ export const administrationMethods: Readonly<Record<string, AdminMethod>> = {
   ImportDefinitions: {
     kind: 'import',
     handle: async ({ definitions }, json, firstPart) => {
-      const skipped = await definitions.import(json, importOptionsOf(firstPart));
-      return { notes: skipped ?? [], isUnchanged: skipped === null };
+      const warnings: string[] = [];
+      const onWarning = (text: string): void => void warnings.push(text);
+      const skipped = await definitions.import(json, { ...importOptionsOf(firstPart), onWarning });
+      return { notes: skipped ?? [], isUnchanged: skipped === null, warnings: warnings.slice(0, PREVIEW_LINES_MAX) };
     },
   },
   PreviewDefinitions: {
     kind: 'import',
     handle: async ({ definitions }, json, firstPart) => {
-      const { changes, skipped, warnings = [], policies } = await definitions.preview(json, importOptionsOf(firstPart));
+      const preview = await definitions.preview(json, importOptionsOf(firstPart));
+      const { changes, skipped, warnings = [], policies, permissions } = preview;
       return {
         changes: changes.slice(0, PREVIEW_LINES_MAX).map(changeLine),
         notes: skipped.slice(0, PREVIEW_LINES_MAX),
         changeCount: changes.length,
         effects: [
           ...(policies === undefined ? [] : summaryLines(policies)),
+          ...(permissions === undefined ? [] : allLines(permissions).slice(0, PREVIEW_LINES_MAX)),
           ...warnings.slice(0, PREVIEW_LINES_MAX).map((text) => `Warning: ${text}`),
         ],
       };

@@ -18,18 +18,6 @@ export const accessCommands: readonly CliCommand[] = [
     run: (context) => printWhole(context, 'ListUserPermissions', { user: context.args[0] }),
   }),
   command({
-    name: 'clear_topic_permissions',
-    usage: '[--vhost <vhost>] <username> [<exchange>]',
-    summary: 'Clears user topic permissions for a vhost or exchange',
-    args: [1, 2],
-    banner: ([user, exchange], { vhost }) => {
-      const where = exchange === undefined ? '' : ` on "${exchange}"`;
-      return `Clearing topic permissions${where} for user "${user}" in vhost "${vhost}" ...`;
-    },
-    run: ({ link, args: [user, exchange], options: { vhost } }) =>
-      link.call('ClearTopicPermissions', { vhost, user, exchange }),
-  }),
-  command({
     name: 'list_topic_permissions',
     usage: '[--vhost <vhost>] [--no-table-headers]',
     summary: 'Lists topic permissions in a virtual host',

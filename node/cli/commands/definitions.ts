@@ -2,6 +2,7 @@
 import { bytesOf, type Fields, flagOf, numberOf, textsOf } from '../../admin/admin-codec.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
+import { tableCell } from '../formatters.ts';
 import type { CliOptions } from '../options.ts';
 
 const PART_BYTES = 256 * 1024;
@@ -44,6 +45,7 @@ export const definitionCommands: readonly CliCommand[] = [
       if (options.own['dryRun'] === true) return printPreview(context, json);
       const reply = await link.send('ImportDefinitions', partsOf(json, options));
       for (const note of textsOf(reply, 'notes')) print(`left out: ${note}\n`);
+      for (const text of textsOf(reply, 'warnings')) world.writeErr(`Warning: ${tableCell(text)}\n`);
       say(
         flagOf(reply, 'isUnchanged')
           ? 'Definitions are unchanged since the last import.'
@@ -59,7 +61,8 @@ async function printPreview({ link, options, print, say }: CommandContext, json:
   const more = numberOf(reply, 'changeCount') - changes.length;
   for (const change of changes) print(`${change}\n`);
   if (more > 0) print(`and ${more} more\n`);
-  for (const effect of textsOf(reply, 'effects')) print(`${effect}\n`);
+  // Names come from clients and can contain control characters.
+  for (const effect of textsOf(reply, 'effects')) print(`${tableCell(effect)}\n`);
   for (const note of textsOf(reply, 'notes')) print(`left out: ${note}\n`);
   say('This was a dry run. Nothing was changed.');
 }

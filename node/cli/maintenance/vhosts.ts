@@ -1,8 +1,10 @@
 /** Commands for virtual hosts. A virtual host has no process of its own, so it runs whenever the broker does. */
+import { type Fields, numberOf, textsOf } from '../../admin/admin-codec.ts';
 import { NodeRefusal } from '../admin-link.ts';
-import { type CliCommand, commandWith } from '../command.ts';
+import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
 import { MONITORING, vhostNames } from '../commands/command-parts.ts';
 import { pass } from '../commands/health.ts';
+import { printPreview } from '../declared-commands.ts';
 
 const command = commandWith({ group: 'Virtual hosts' });
 
@@ -18,15 +20,16 @@ export const vhostCommands: readonly CliCommand[] = [
   command({
     name: 'set_permissions_globally',
     group: 'Access Control',
-    usage: '<username> <conf> <write> <read>',
+    usage: '<username> <conf> <write> <read> [--dry-run]',
     summary: 'Sets the permissions of a user in all existing virtual hosts',
     args: 4,
-    banner: (args) => `Setting permissions for user "${args[0]}" in all virtual hosts ...`,
+    banner: ([user], { own }) =>
+      own['dryRun'] === true ? null : `Setting permissions for user "${user}" in all virtual hosts ...`,
     run: async (context) => {
       const [user, configure, write, read] = context.args;
-      for (const vhost of await vhostNames(context)) {
-        await context.link.call('SetPermissions', { vhost, user, configure, write, read });
-      }
+      const requests = (await vhostNames(context)).map((vhost) => ({ vhost, user, configure, write, read }));
+      if (context.options.own['dryRun'] === true) return previewInEach(context, requests);
+      for (const request of requests) await context.link.call('SetPermissions', request);
     },
   }),
   command({
@@ -55,3 +58,15 @@ export const vhostCommands: readonly CliCommand[] = [
     run: async (context) => pass(context, 'Every running node has all virtual hosts', {}),
   }),
 ];
+
+/** Prints the previews of `set_permissions` in several virtual hosts as one. */
+async function previewInEach(context: CommandContext, requests: readonly Fields[]): Promise<void> {
+  const all = { changes: [] as string[], effects: [] as string[], changeCount: 0 };
+  for (const request of requests) {
+    const reply = await context.link.call('PreviewSetPermissions', request);
+    for (const list of ['changes', 'effects'] as const)
+      all[list].push(...textsOf(reply, list).map((line) => `vhost "${request['vhost']}": ${line}`));
+    all.changeCount += numberOf(reply, 'changeCount');
+  }
+  printPreview(context, all);
+}

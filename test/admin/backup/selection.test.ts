@@ -1,6 +1,7 @@
 /** Restores of one queue or vhost into the running node that made the backup, and dry runs. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import amqp from 'amqplib';
 import { clientOf, control } from '../../clustered/support/local-cluster.ts';
 import { backup, countOf, drainTexts, fill, QUORUM, restore, startNode } from './support.ts';
 
@@ -21,6 +22,8 @@ test('a part of a backup', async (context) => {
   await fill(channel, 'done', ['finished']);
   await fill(channel, 'log', ['logged']);
   await fill(team, 'jobs', ['of the team']);
+  await control(node, 'add_user', 'reader', 'pw');
+  await control(node, 'set_permissions', 'reader', '', '', '^jobs$');
   const file = await backup(node);
   await channel.deleteExchange('gone');
   for (const queue of ['jobs', 'done']) await channel.purgeQueue(queue);
@@ -99,6 +102,16 @@ test('a part of a backup', async (context) => {
       assert.deepEqual([result.code, text.test(result.errors)], [code, true], `${line}: ${result.errors}`);
     }
     assert.deepEqual(await stateOf(), before);
+  });
+
+  await context.test('a dry run shows the consumers that a saved permission would end', async () => {
+    await control(node, 'set_permissions', 'reader', '', '', '.*');
+    await channel.assertQueue('newer', { durable: false });
+    const connection = await amqp.connect(`amqp://reader:pw@127.0.0.1:${node.ports.amqp}`);
+    await (await connection.createChannel()).consume('newer', () => {}, { consumerTag: 'wide' });
+    assert.match(await outputOf('--dry-run --with-access'), /Closes 1 consumer: 'wide'/);
+    await connection.close();
+    await channel.deleteQueue('newer');
   });
 
   await context.test('a deleted vhost is restored alone, without default users', async () => {

@@ -67,7 +67,7 @@ export function PreviewResult({ preview }: { readonly preview: Preview }) {
         label="Affected objects"
         columns={COLUMNS}
         rows={objects}
-        keyOf={({ kind, vhost, name }) => JSON.stringify([kind, vhost, name])}
+        keyOf={({ kind, vhost, name, changes }) => JSON.stringify([kind, vhost, name, changes[0]?.setting])}
         view={preview}
         empty=""
       />
@@ -110,8 +110,8 @@ function Changes({ changes, effects }: PreviewedObject) {
           <span class="dim">{setting}:</span> <bdi>{from ?? 'none'}</bdi> → <bdi>{to ?? 'none'}</bdi>
         </div>
       ))}
-      {effects.map(({ severity, code, sentence }) => (
-        <div key={code} class={severity === 'note' ? 'dim' : `is-${severity}`}>
+      {effects.map(({ severity, sentence }) => (
+        <div key={sentence} class={severity === 'note' ? 'dim' : `is-${severity}`}>
           {sentence}
         </div>
       ))}

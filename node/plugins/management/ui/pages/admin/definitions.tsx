@@ -2,7 +2,7 @@
 
 import { type Signal, useSignal } from '@preact/signals';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { DefinitionChange, ImportPreview } from '../../../../../admin/previews/preview.ts';
+import type { DefinitionChange, ImportPreview, Preview } from '../../../../../admin/previews/preview.ts';
 import { api, path, request } from '../../api/client.ts';
 import { saveFile } from '../../api/save-file.ts';
 import { confirmAction } from '../../components/dialog.tsx';
@@ -84,19 +84,21 @@ function ImportForm() {
   const target = `${targetOf(vhost.value)}?skip_unsupported=${skipsUnsupported.value}`;
   const dryRun = useDryRun(target, file);
   const changeCount = dryRun?.preview?.changes.length ?? 0;
+  const shownEffects = dryRun?.preview && effectsOf(dryRun.preview);
   const done = 'Definitions imported';
   const submit = async (): Promise<unknown> => {
     if (file === null) return false;
     // Queues may have grown since the file was chosen.
-    const { policies, changes } = await previewImport(target, file);
-    const endsSession = changes.some(isOwnPassword);
+    const preview = await previewImport(target, file);
+    const endsSession = preview.changes.some(isOwnPassword);
     const run = async (): Promise<void> => {
       await api.post(target, asJson(file));
       if (endsSession) loginNotice.value = `${done}. They have replaced your password. Log in with the new one.`;
       if (input.current !== null) input.current.value = '';
       setFile(null);
     };
-    const review = policies && reviewOf(policies, 'Import');
+    const effects = effectsOf(preview);
+    const review = effects && reviewOf(effects, 'Import');
     const loss = review?.isSafe === false ? review : null;
     if (loss === null && !endsSession) return run();
     const text = (
@@ -139,7 +141,7 @@ function ImportForm() {
       {file !== null && dryRun === null && <p class="loading">Checking the file…</p>}
       <ErrorText error={dryRun?.error ?? null} />
       {dryRun?.preview && <ImportChanges {...dryRun.preview} />}
-      {dryRun?.preview?.policies && <PreviewResult preview={dryRun.preview.policies} />}
+      {shownEffects && <PreviewResult preview={shownEffects} />}
     </Form>
   );
 }
@@ -189,6 +191,20 @@ function ImportChanges({ changes, skipped, warnings: faulty = [] }: ImportPrevie
       {changes.length > shown.length && <p class="dim">and {formatCount(changes.length - shown.length)} more</p>}
     </div>
   );
+}
+
+/** Returns the previews of the policies and of the permissions as one. */
+function effectsOf({ policies: a, permissions: b }: ImportPreview): Preview | undefined {
+  if (a === undefined || b === undefined) return a ?? b;
+  return {
+    summary: `${a.summary} ${b.summary}`,
+    effects: [...a.effects, ...b.effects.filter((one) => a.effects.every(({ sentence }) => sentence !== one.sentence))],
+    objects: [...a.objects, ...b.objects],
+    object_count: a.object_count + b.object_count,
+    dropped_messages: a.dropped_messages + b.dropped_messages,
+    expiring_messages: a.expiring_messages,
+    silent_nodes: [...new Set([...a.silent_nodes, ...b.silent_nodes])],
+  };
 }
 
 function isOwnPassword({ kind, name, fields }: DefinitionChange): boolean {
