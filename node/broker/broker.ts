@@ -64,6 +64,7 @@ import { BrokerSession } from './sessions/broker-session.ts';
 import { ChannelLimits } from './sessions/channel-limits.ts';
 import { Churn } from './sessions/churn.ts';
 import { BrokerConnectionRegistry } from './sessions/connection-registry.ts';
+import { checksWaysInto } from './sessions/declare/ways-in.ts';
 import { EndedConnections } from './sessions/ended-connections.ts';
 import { NO_NODE_LIMITS, type NodeLimits } from './sessions/node-limits.ts';
 import { MetadataQueueOwner } from './sessions/queue-owner.ts';
@@ -82,7 +83,7 @@ import type { CopiedVhosts } from './topology/copied-vhost.ts';
 import { Policies, type PolicySource } from './topology/policies.ts';
 import { Router } from './topology/router.ts';
 import { Topology } from './topology/topology.ts';
-import type { Vhost } from './topology/vhost.ts';
+import type { RouteGuards, Vhost } from './topology/vhost.ts';
 
 export interface BrokerParts {
   readonly clock: Clock;
@@ -111,7 +112,9 @@ export interface BrokerParts {
   /** See `SessionContext`. Absent: amq.topic. */
   readonly sessionExchange?: string;
   /** Absent: bindings get all that their keys match. */
-  readonly topicRights?: TopicRights;
+  readonly topicRights?: TopicRights & Pick<RouteGuards, 'mayCarry'>;
+  /** See `SessionContext`. Absent: true. */
+  readonly checksIndirectTopics?: boolean;
   /** Absent: none. */
   readonly nodeLimits?: NodeLimits;
   readonly limits: Limits;
@@ -215,7 +218,9 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     this.windDown = windDown;
     const feeding = { ...this.gates, peerAlarms, store: parts.store, windDown, wideFanout, caches };
     const router = new Router(createFaultLog(clock, parts.onNote));
-    router.matches.rights = parts.topicRights ?? null;
+    const { topicRights: rights = null, sessionExchange = 'amq.topic', checksIndirectTopics = true } = parts;
+    const waysIn = { sessionExchange, checksIndirectTopics };
+    router.matches.rights = rights;
     const hashSeed = random(4).readUInt32BE(0);
     const replies = new ReplyDirectory(random, parts.remote?.repliesOf(nodeId) ?? null);
     this.replies = replies;
@@ -223,7 +228,12 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       nodeId,
       exchangeTypes: parts.exchangeTypes,
       policies: new Policies(parts.policies, turn),
-      rights: parts.topicRights ?? null,
+      rights,
+      guards: {
+        rights,
+        mayCarry: (binding, key) =>
+          !checksWaysInto(waysIn, binding.destination) || (rights?.mayCarry(binding, key) ?? true),
+      },
       turn,
       replies,
       makeQueue: (definition, policy) => this.makeQueue(definition, policy, queueContext),
@@ -287,7 +297,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       random,
       defaultQueueType: parts.defaultQueueType ?? 'classic',
       isRedeclarationRelaxed: (queueId) => parts.isRedeclarationRelaxed === true || this.convertedQueues.has(queueId),
-      sessionExchange: parts.sessionExchange ?? 'amq.topic',
+      ...waysIn,
       nodeLimits: parts.nodeLimits ?? NO_NODE_LIMITS,
       channelLimits: new ChannelLimits(metadata.view, parts.nodeName, parts.channelsMax || Infinity),
       ended,

@@ -206,7 +206,7 @@ describe('a suspended binding', () => {
   });
 
   async function previewOf(user: string, read: string): Promise<string[]> {
-    const query = new URLSearchParams({ exchange: user, write: '', read });
+    const query = new URLSearchParams({ exchange: user, write: '.*', read });
     const { effects } = await api.ok('GET', `/api/preview/topic-permissions/%2F/${user}?${query}`);
     return effects.map(({ sentence }: { sentence: string }) => sentence);
   }

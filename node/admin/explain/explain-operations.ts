@@ -196,7 +196,7 @@ export class ExplainOperations {
     const { vhost: vhostName, exchange: name, routingKey, headers, queue, user } = question;
     const vhost = this.vhost(vhostName);
     const exchange = exchangeOf(vhost, name);
-    const { definition, type } = exchange;
+    const { definition } = exchange;
     const message = messageWith(name, routingKey, headers);
     const routingKeys = [routingKey, ...message.extraRoutingKeys];
     const walk = walkRoute(vhost, exchange, routingKey, message);
@@ -218,7 +218,7 @@ export class ExplainOperations {
       near: nearBinding(exchange, routingKey),
       expected:
         queue === null ? null : { queue, exists: vhost.queues.has(queue), bindings: this.bindingsTo(vhost, queue) },
-      publisher: user === null ? null : publisherOf(view, user, question, routingKeys, type.hasTopicPermissions),
+      publisher: user === null ? null : publisherOf(view, user, question, routingKeys, exchange.hasTopicPermissions),
     });
     return { ...explanation, closedQueues, deadLetters: walkDeadLetters(vhost, walk.queues, question, messageWith) };
   }

@@ -18,6 +18,8 @@ export interface RouteStep {
   readonly matchCount: number;
   /** The bindings that would match, if they were not suspended. */
   readonly suspended: readonly BindingDefinition[];
+  /** The bindings that match, but whose user loses the key to `owner`, who has a longer name. */
+  readonly separated: readonly { readonly binding: BindingDefinition; readonly owner: string }[];
   /** Bindings of the exchange, whether they match or not. */
   readonly boundCount: number;
   /** The alternate exchange, if no binding matches and there is one. */

@@ -31,7 +31,7 @@ export async function suspensionWarnings({ user, vhost }: TopicPermissionDefinit
 
 /** Like `suspensionWarnings`, for the users of an import in one virtual host. */
 export async function importWarnings(grantees: Grantees, objects: ObjectOperations) {
-  return suspensionSentences((await judge(grantees, objects.declared, objects)).suspended, objects);
+  return warningsOf((await judge(grantees, objects.declared, objects)).suspended, objects);
 }
 
 async function judge({ users, vhost }: Grantees, view: MetadataView, objects: ObjectOperations) {

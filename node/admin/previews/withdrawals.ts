@@ -1,6 +1,10 @@
 /** Finds the consumers that new permissions would end. Each node judges its own clients, with the checks that end them. */
 
-import type { PermissionDefinition, TopicPermissionDefinition } from '../../../cluster/metadata/definitions.ts';
+import {
+  type PermissionDefinition,
+  rowKey,
+  type TopicPermissionDefinition,
+} from '../../../cluster/metadata/definitions.ts';
 import { MetadataState } from '../../../cluster/metadata/state.ts';
 import { whenDecided } from '../../access/access.ts';
 import { InternalPermissions } from '../../access/internal-permissions.ts';
@@ -44,24 +48,40 @@ export async function ownWithdrawals(broker: ObjectParts['broker'], { user, vhos
   return { found };
 }
 
-export async function previewWithdrawals(user: string, vhost: string, context: DeletionContext) {
+/** Asks every node about each of the users. */
+async function findWithdrawals(users: readonly string[], vhost: string, context: DeletionContext) {
   const { before, after, survey, objects } = context;
   const { broker, nodeId, questions } = objects.parts;
-  const isOwn = (row: { user: string; vhost: string }): boolean => row.user === user && row.vhost === vhost;
-  const [permissions, topicPermissions] = [
-    [...after.rows('permissions')].filter(isOwn),
-    [...after.rows('topicPermissions')].filter(isOwn),
-  ];
-  const question = { about: 'withdrawals', user, vhost, permissions, topicPermissions };
+  const topics = [...after.rows('topicPermissions')].filter((row) => row.vhost === vhost);
+  const topicsByUser = Map.groupBy(topics, ({ user }) => user);
+  // An import can change thousands of users, of whom few have consumers.
+  const consumers = users.length > 1 ? await survey.consumers([...before.queuesOf(vhost)], ['user']) : null;
+  const asked = consumers === null ? users : new Set(users).intersection(new Set(consumers.map((row) => row['user'])));
+  const found: Withdrawal[] = [];
   let unknownCount = 0;
   const answers = [...before.rows('nodes')].map(async (node) => {
-    const answer = await (node.nodeId === nodeId
-      ? ownWithdrawals(broker, question)
-      : questions?.ask(node.nodeId, question));
-    if (!answer && !survey.silentNodes.has(node.name)) unknownCount++;
-    return (answer?.['found'] ?? []) as readonly Withdrawal[]; // made by `ownWithdrawals`
+    for (const user of asked) {
+      const permission = after.get('permissions', rowKey(user, vhost));
+      const rows = { permissions: permission ? [permission] : [], topicPermissions: topicsByUser.get(user) ?? [] };
+      const question = { about: 'withdrawals', user, vhost, ...rows };
+      const answer = await (node.nodeId === nodeId
+        ? ownWithdrawals(broker, question)
+        : questions?.ask(node.nodeId, question));
+      if (!answer) {
+        if (!survey.silentNodes.has(node.name)) unknownCount++;
+        return;
+      }
+      found.push(...((answer['found'] ?? []) as readonly Withdrawal[])); // made by `ownWithdrawals`
+      await context.slices.pause();
+    }
   });
-  const found = (await Promise.all(answers)).flat();
+  await Promise.all(answers);
+  return { found, unknownCount };
+}
+
+export async function previewWithdrawals(users: readonly string[], vhost: string, context: DeletionContext) {
+  const { before, after, survey, objects } = context;
+  const { found, unknownCount } = await findWithdrawals(users, vhost, context);
   const queues = found.length === 0 ? [] : [...before.queuesOf(vhost)];
   const consumers = await survey.consumers(queues, ['queue_name', 'consumer_tag', 'connection', 'channel_pid']);
   const protocols = new Map(found.map(({ connection, queue, protocol }) => [`${connection}\n${queue}`, protocol]));
@@ -81,7 +101,7 @@ export async function previewWithdrawals(user: string, vhost: string, context: D
     tags.length > 0 && warning('consumers-end', `Closes ${named(tags, 'consumer')}, of ${named(sources, 'queue')}.`),
     unknownCount > 0 && problem('unknown', `The consumers on ${count(unknownCount, 'node')} cannot be checked.`),
     endedEffect(ended),
-    ...(await previewSuspensions({ users: [user], vhost }, after, objects)),
+    ...(await previewSuspensions({ users, vhost }, after, objects)),
   ];
   return { effects, dropped_messages: ended.count };
 }

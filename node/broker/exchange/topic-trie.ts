@@ -111,7 +111,9 @@ export class TopicTrie {
     } else if (topic === null && rights !== null && hasAny(routingKey, rights.shorterNames)) {
       for (const binding of bindingsOf(found)) {
         walk.stepsLeft--;
-        if (rights.longerOwnerOf(binding.definition, routingKey) === null) matches.take(binding);
+        const owner = rights.longerOwnerOf(binding.definition, routingKey);
+        if (owner === null) matches.take(binding);
+        else matches.onSeparated(binding, owner);
       }
       found.length = 0;
     }

@@ -93,7 +93,7 @@ export function bindingRefusal(
 /** Returns the refusal if the user may read the exchange of a binding, but not its topic. @throws Undecided */
 function withheldTopicRefusal({ topology }: RightsContext, identity: Identity, read: ReadTopic): Refusal | null {
   const exchange = topology.vhosts.get(identity.vhost)?.exchanges.get(read.source);
-  if (exchange?.type.hasTopicPermissions !== true) return null;
+  if (exchange?.hasTopicPermissions !== true) return null;
   const refusal = permissionRefusal(identity, 'read', 'exchange', read.source);
   if (refusal !== null) return refusal.kind === 'access-refused' ? null : refusal;
   return topicRefusal(identity, 'read', exchange, read.routingKey);

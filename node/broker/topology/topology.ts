@@ -34,7 +34,7 @@ import type { LiveQueue } from '../queue/live-queue.ts';
 import type { EffectivePolicy } from '../queue/settings/arguments.ts';
 import { alternateExchangeOf, type Policies } from './policies.ts';
 import { Suspensions } from './suspensions.ts';
-import { Vhost } from './vhost.ts';
+import { type RouteGuards, Vhost } from './vhost.ts';
 
 export interface TopologyParts {
   readonly nodeId: string;
@@ -43,6 +43,7 @@ export interface TopologyParts {
   readonly rights: TopicRights | null;
   readonly turn: TurnQueue;
   readonly replies: ReplyDirectory;
+  readonly guards?: RouteGuards;
   makeQueue(definition: QueueDefinition, policy: EffectivePolicy): LiveQueue;
   /** Returns the replacement for a local queue that becomes replicated. Returns null if the queue object stays. */
   successorOf(queue: LiveQueue, definition: QueueDefinition, policy: EffectivePolicy): LiveQueue | null;
@@ -191,7 +192,7 @@ export class Topology implements MetadataListener {
 
   private putVhost(definition: VhostDefinition): void {
     const vhost = this.vhosts.get(definition.name);
-    if (vhost === undefined) this.vhosts.set(definition.name, new Vhost(definition));
+    if (vhost === undefined) this.vhosts.set(definition.name, new Vhost(definition, this.parts.guards));
     else vhost.definition = definition;
   }
 

@@ -4,7 +4,9 @@ import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Binding, QueueDestination } from '../exchange/binding.ts';
 import type { Exchange } from '../exchange/exchange.ts';
+import type { TopicRights } from '../exchange/matches.ts';
 import type { Identity } from '../front-end/session.ts';
+import type { MayCarry } from './literal-binding.ts';
 
 export interface TracedMessage {
   readonly type: 'published' | 'received';
@@ -23,8 +25,17 @@ export interface FirehoseTap {
   onMessage(traced: TracedMessage): void;
 }
 
+/** The topic permissions that decide while a message is routed. */
+export interface RouteGuards {
+  readonly rights: TopicRights | null;
+  readonly mayCarry: MayCarry;
+}
+
+const NO_GUARDS: RouteGuards = { rights: null, mayCarry: () => true };
+
 export class Vhost {
   definition: VhostDefinition;
+  readonly guards: RouteGuards;
   readonly exchanges = new Map<string, Exchange>();
   readonly queues = new Map<string, QueueDestination>();
   /** Separate from `queues`, so that routing and the requests of clients cannot find them. */
@@ -36,7 +47,8 @@ export class Vhost {
   /** Readers of the firehose on this node. Call `Topology.expireRoutes` after a change. */
   taps: readonly FirehoseTap[] = [];
 
-  constructor(definition: VhostDefinition) {
+  constructor(definition: VhostDefinition, guards = NO_GUARDS) {
+    this.guards = guards;
     this.definition = definition;
   }
 

@@ -14,6 +14,8 @@ import { storingSteps } from './route-walk.ts';
 
 export const TAKEOVER_ADVICE =
   'A suspended binding routes nothing. To keep its messages, bind it again as a user who may read the topic.';
+const SEPARATION_ADVICE =
+  'To share these keys, write the name instead of {username} in one of the two topic permissions.';
 
 /** A binding that leads to the queue that the user expected. */
 export interface ExpectedBinding {
@@ -48,6 +50,8 @@ export interface RouteState {
     readonly mayWrite: boolean;
     /** The first routing key of the message that a topic permission forbids. */
     readonly refusedKey: string | null;
+    /** The user with a longer name to whom that key belongs. */
+    readonly keyOwner?: string | null;
   } | null;
 }
 
@@ -63,6 +67,7 @@ export function explainRoute(route: RouteState): Explanation {
           expected(route),
           result(route),
           suspended(walk),
+          separated(walk),
           nearlyBound(route),
           ...walk.steps.map(alternate),
           ...route.ofTasks,
@@ -77,13 +82,15 @@ function exchangeText(name: string): string {
 
 function refused({ publisher, exchange }: RouteState): Finding | null {
   if (publisher === null) return null;
-  const { user, mayWrite, refusedKey } = publisher;
+  const { user, mayWrite, refusedKey, keyOwner = null } = publisher;
   if (mayWrite && refusedKey === null) return note('may-publish', `User '${user}' may publish it.`);
   const what = mayWrite ? `with routing key '${refusedKey}' (topic permission)` : '(write permission)';
   const advice = mayWrite
     ? 'Change the pattern with set_topic_permissions.'
     : 'Change the write pattern with set_permissions.';
   const text = `User '${user}' may not publish to ${exchangeText(exchange)} ${what}: the channel is closed with 403.`;
+  if (mayWrite && keyOwner !== null)
+    return problem('no-write-permission', text, [`the routing key belongs to user '${keyOwner}'`], SEPARATION_ADVICE);
   return problem('no-write-permission', text, [], advice);
 }
 
@@ -157,7 +164,17 @@ function suspended({ steps }: RouteWalk): Finding | null {
   return bindings.length === 0 ? null : warning('binding-suspended', text, evidence, TAKEOVER_ADVICE);
 }
 
+function separated({ steps }: RouteWalk): Finding | null {
+  const skipped = steps.flatMap((step) => step.separated);
+  const text = `The message skips ${count(skipped.length, 'matching binding')}, because {username} gives its key to a user with a longer name.`;
+  const evidence = skipped
+    .slice(0, 20)
+    .map(({ binding, owner }) => `${describeBinding(binding)}: the routing key belongs to user '${owner}'`);
+  return skipped.length === 0 ? null : warning('longer-name', text, evidence, SEPARATION_ADVICE);
+}
+
 function nearlyBound({ near, walk }: RouteState): Finding | null {
+  if (walk.steps[0]?.separated.length !== 0) return null;
   if (near === null || walk.steps[0]?.matchCount !== 0 || walk.steps[0].isLeftToTask) return null;
   const text = `A binding nearly matches: ${describeNear(near)}.`;
   const fixes = [addBinding(near.binding, near.correctedKey)];
@@ -172,6 +189,7 @@ function adviceForUnroutable({ walk, exchange, routingKey, knownKeys }: RouteSta
   if (exchange === '')
     return `The default exchange delivers to the queue whose name is the routing key, and there is none.${hint}`;
   if (walk.steps.some(({ suspended }) => suspended.length > 0)) return 'Take over a suspended binding that matches.';
+  if (walk.steps.some(({ separated }) => separated.length > 0)) return SEPARATION_ADVICE;
   const [first, ...later] = walk.steps;
   if ((first?.matchCount ?? 0) > 0) {
     return `Bind a queue to one of the exchanges that it reaches: ${names(later.map((step) => step.exchange))}.`;
@@ -193,7 +211,8 @@ function describeStep(step: RouteStep): string {
   if (step.isLeftToTask) return `${where}: its task chooses among ${count(boundCount, 'binding')}`;
   if (matchCount === 0) {
     const unless = step.suspended.length > 0 ? ', except suspended ones' : '';
-    const none = `${where}: none of ${count(boundCount, 'binding')} matches${unless}`;
+    const verb = step.separated.length > 0 ? 'takes the message' : 'matches';
+    const none = `${where}: none of ${count(boundCount, 'binding')} ${verb}${unless}`;
     return other === null ? none : `${none}, so the message goes to the alternate exchange '${other}'`;
   }
   const shown = bindings
@@ -239,8 +258,11 @@ function whyNot({ walk, routingKey, headers }: RouteState, queue: string, bindin
   const bound = `bound to exchange '${exchange}' with key '${binding.routingKey}'`;
   const step = walk.steps.find((one) => one.exchange === exchange);
   if (step === undefined) return `${bound}: the message does not come to that exchange`;
-  const own = step.suspended.find((one) => one.destination === queue && one.routingKey === binding.routingKey);
+  const isIt = (one: BindingDefinition): boolean => one.destination === queue && one.routingKey === binding.routingKey;
+  const own = step.suspended.find(isIt);
   if (own !== undefined) return `${bound}, which a topic permission of user '${own.user}' suspends`;
+  const owner = step.separated.find((one) => isIt(one.binding))?.owner;
+  if (owner !== undefined) return `${bound}, but the routing key belongs to user '${owner}'`;
   if (exchangeType === 'headers') {
     return `bound to exchange '${exchange}' with headers ${JSON.stringify(binding.headers)}, which do not match ${JSON.stringify(headers)}`;
   }

@@ -6,6 +6,7 @@ import type { Message } from '../../../../proto/entry/message.ts';
 import type { Binding, QueueDestination } from '../../../broker/exchange/binding.ts';
 import type { Exchange } from '../../../broker/exchange/exchange.ts';
 import { Matches } from '../../../broker/exchange/matches.ts';
+import { forgedKeyProblem } from '../../../broker/topology/literal-binding.ts';
 import type { Vhost } from '../../../broker/topology/vhost.ts';
 import type { StoreOptions } from '../../../plugin-api/exchange.ts';
 import type { RouteStep, RouteWalk, StepBinding } from '../walk-types.ts';
@@ -23,7 +24,18 @@ class Recorder extends Matches {
   /** True if the exchange also stores a mandatory message that has no route. */
   isKept = false;
   readonly taken = new Set<Binding>();
+  private readonly ownerBySkipped = new Map<Binding, string>();
   private isSecondPass = false;
+
+  /** Leaves out the bindings that another key of the message has taken. */
+  get separated(): RouteStep['separated'] {
+    const skipped = [...this.ownerBySkipped].filter(([binding]) => !this.taken.has(binding));
+    return skipped.map(([{ definition }, owner]) => ({ binding: definition, owner }));
+  }
+
+  override onSeparated(binding: Binding, owner: string): void {
+    this.ownerBySkipped.set(binding, owner);
+  }
 
   override get isExplaining(): boolean {
     return true;
@@ -77,6 +89,7 @@ export function walkRoute(vhost: Vhost, first: Exchange, routingKey: string, mes
   const queues = new Set<string>();
   const visited = new Set<Exchange>();
   const waiting: Exchange[] = [first];
+  const extraKeys = message?.extraRoutingKeys ?? [];
   let isKept = false;
   let isRandom = false;
   let isRefused = false;
@@ -85,12 +98,17 @@ export function walkRoute(vhost: Vhost, first: Exchange, routingKey: string, mes
     if (visited.has(exchange) || exchange.isGone) continue;
     visited.add(exchange);
     const recorder = new Recorder();
+    recorder.rights = vhost.guards.rights;
     recorder.begin(exchange, message);
-    recorder.ask(exchange, routingKey, message?.extraRoutingKeys ?? []);
+    const problem =
+      exchange !== first && extraKeys.length > 0 && exchange.hasTopicPermissions
+        ? forgedKeyProblem(exchange, [...visited], [routingKey, ...extraKeys], vhost.guards.mayCarry)
+        : null;
+    if (problem === null) recorder.ask(exchange, routingKey, extraKeys);
+    else recorder.refuse(problem);
     const withheld = new Recorder();
     withheld.begin(exchange, message);
-    if (exchange.suspendedTable)
-      withheld.askTable(exchange.suspendedTable, routingKey, message?.extraRoutingKeys ?? []);
+    if (exchange.suspendedTable) withheld.askTable(exchange.suspendedTable, routingKey, extraKeys);
     isKept ||= recorder.isKept;
     isRandom ||= recorder.isRandom;
     isRefused ||= fault === null && recorder.isRefused;
@@ -107,6 +125,7 @@ export function walkRoute(vhost: Vhost, first: Exchange, routingKey: string, mes
       bindings: recorder.recorded,
       matchCount: recorder.fault === null ? recorder.found : 0,
       suspended: Array.from(withheld.taken, ({ definition }) => definition),
+      separated: recorder.separated,
       boundCount: exchange.bindingsFrom.size,
       alternate,
       isAlternateMissing: alternate !== null && next === undefined,

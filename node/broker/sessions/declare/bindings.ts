@@ -11,11 +11,12 @@ import { boundBy, isBoundBy, isLoginOf } from '../../../access/user-names.ts';
 import { checkNotDefaultExchange, notFound, withoutLineEnds } from '../../base/names.ts';
 import { preconditionFailed, Refusal } from '../../base/refusal.ts';
 import type { BindingRequest, Identity } from '../../front-end/session.ts';
-import { checkPermission, checkWayInto, topicRefusal } from '../../publishing/permissions.ts';
+import { checkPermission, topicRefusal } from '../../publishing/permissions.ts';
 import type { Vhost } from '../../topology/vhost.ts';
 import { checkQueuePermission, sessionRefusal } from '../queue-rights.ts';
 import { propose, type SessionContext, vhostOf } from '../session-context.ts';
 import { checkOwner } from './declare-queue.ts';
+import { checkWayInto } from './ways-in.ts';
 
 /** Creates a binding. If it exists, nothing is written, unless the user takes it over on a topic exchange. @throws Refusal */
 export async function bind(context: SessionContext, identity: Identity, request: BindingRequest): Promise<void> {
@@ -29,7 +30,7 @@ export async function bind(context: SessionContext, identity: Identity, request:
   checkExclusive(vhost, identity, binding);
   const existing = vhost.bindings.get(bindingKey(binding));
   if (existing === undefined) return write(context, identity, binding, { type: 'declare-binding', binding });
-  if (!source.type.hasTopicPermissions || isBoundBy(identity, existing.definition)) return;
+  if (!source.hasTopicPermissions || isBoundBy(identity, existing.definition)) return;
   await write(context, identity, binding, takeoverOf(binding, source.definition.isAutoDelete)).catch((error) => {
     // A binding that routes serves this user as it is.
     if (existing.isSuspended || !(error instanceof Refusal)) throw error;
@@ -38,7 +39,11 @@ export async function bind(context: SessionContext, identity: Identity, request:
 
 async function write(context: SessionContext, identity: Identity, binding: BindingDefinition, command: Command) {
   const vhost = vhostOf(context, identity.vhost);
-  if (binding.destinationKind === 'exchange') checkWayInto(identity, vhost.exchanges.get(binding.destination), null);
+  if (binding.destinationKind === 'exchange') {
+    const sourceType = vhost.exchanges.get(binding.source)!.definition.type;
+    const way = { exchange: binding.destination, sourceType, bindingKey: binding.routingKey };
+    checkWayInto(context, identity, { kind: 'binding', ...way });
+  }
   const answer = await propose(context, command);
   const reply = answer.type === 'batch-refused' ? answer.reply : answer;
   if (reply.type === 'refused') throw preconditionFailed(reply.reason);

@@ -12,10 +12,10 @@ import { differenceText, isEquivalent, valueText } from '../../base/field-values
 import { checkNotDefaultExchange, checkNotReserved, notFound, withoutLineEnds } from '../../base/names.ts';
 import { preconditionFailed, Refusal } from '../../base/refusal.ts';
 import type { DeclareExchange, Identity } from '../../front-end/session.ts';
-import { checkAnyPermission, checkPermission, checkWayInto } from '../../publishing/permissions.ts';
-import type { Vhost } from '../../topology/vhost.ts';
+import { checkAnyPermission, checkPermission } from '../../publishing/permissions.ts';
 import { exchangeLimitProblem } from '../node-limits.ts';
 import { propose, type SessionContext, vhostOf } from '../session-context.ts';
+import { checkWayInto } from './ways-in.ts';
 
 const ALTERNATE = 'alternate-exchange';
 
@@ -51,7 +51,7 @@ export async function declareExchange(
   }
   if (existing === null) {
     checkNotReserved('exchange', name);
-    checkAlternate(identity, vhost, name, request.arguments);
+    checkAlternate(context, identity, name, request.arguments);
   }
   const definition: ExchangeDefinition = {
     vhost: identity.vhost,
@@ -151,12 +151,12 @@ function withType(value: FieldValue | null): string {
 }
 
 /** Checks the type of the `alternate-exchange` argument and the permissions (behaviours 52, 143). @throws Refusal */
-function checkAlternate(identity: Identity, vhost: Vhost, name: string, table: FieldTable): void {
+function checkAlternate(context: SessionContext, identity: Identity, name: string, table: FieldTable): void {
   const alternate = alternateOf(name, identity.vhost, table);
   if (alternate === null) return;
   checkPermission(identity, 'read', 'exchange', name);
   checkPermission(identity, 'write', 'exchange', alternate);
-  checkWayInto(identity, vhost.exchanges.get(alternate), null);
+  checkWayInto(context, identity, { kind: 'alternate', exchange: alternate });
 }
 
 /** Returns the `alternate-exchange` argument, or null. @throws Refusal if it is not a string */

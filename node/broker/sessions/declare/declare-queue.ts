@@ -12,7 +12,7 @@ import { invariant } from '../../../../proto/base/invariant.ts';
 import { checkNotReserved, notFound, resourceLocked, withoutLineEnds } from '../../base/names.ts';
 import { preconditionFailed, Refusal } from '../../base/refusal.ts';
 import type { DeclareQueue, Identity } from '../../front-end/session.ts';
-import { checkAnyPermission, checkPermission, checkWayInto } from '../../publishing/permissions.ts';
+import { checkAnyPermission, checkPermission } from '../../publishing/permissions.ts';
 import type { LiveQueue } from '../../queue/live-queue.ts';
 import type { Queue } from '../../queue/queue.ts';
 import {
@@ -30,6 +30,7 @@ import { queueLimitProblem } from '../node-limits.ts';
 import { checkQueuePermission } from '../queue-rights.ts';
 import { propose, type SessionContext, vhostOf } from '../session-context.ts';
 import { DoubtfulLock, fateOf } from './ended-queue.ts';
+import { checkWayInto } from './ways-in.ts';
 
 const GENERATED_PREFIX = 'amq.gen';
 const PREFIX_ARGUMENT = 'x-name-prefix';
@@ -304,7 +305,8 @@ function checkNew(
     checkPermission(identity, 'read', 'queue', name);
     checkPermission(identity, 'write', 'exchange', deadLetterExchange.v);
     const key = findField(request.arguments, 'x-dead-letter-routing-key');
-    checkWayInto(identity, vhost.exchanges.get(deadLetterExchange.v), key?.t === 'S' ? key.v : null);
+    const routingKey = key?.t === 'S' ? key.v : null;
+    checkWayInto(context, identity, { kind: 'dead-letters', exchange: deadLetterExchange.v, routingKey });
   }
   checkQueueArguments(name, vhost.name, type, propertiesOf(request), definition.arguments);
   checkWorkArguments(name, vhost.name, definition.arguments);

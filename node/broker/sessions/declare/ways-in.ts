@@ -6,7 +6,6 @@
  * Source: RabbitMQ 4.4 checks only `x-dead-letter-routing-key`.
  */
 import { ANY_KEY } from '../../../access/access.ts';
-import type { Refusal } from '../../base/refusal.ts';
 import { UnknownExchangeType } from '../../exchange/unknown-type.ts';
 import type { Identity } from '../../front-end/session.ts';
 import { explained, keyRefusal, permissionRefusal } from '../../publishing/permissions.ts';
@@ -34,18 +33,13 @@ export function checksWaysInto(
 
 /** @throws Refusal access-refused, Undecided */
 export function checkWayInto(context: SessionContext, identity: Identity, way: WayIn): void {
-  const refusal = wayRefusal(context, identity, way);
-  if (refusal !== null) throw refusal;
-}
-
-/** @throws Undecided */
-export function wayRefusal(context: SessionContext, identity: Identity, way: WayIn): Refusal | null {
   const name = way.exchange;
-  if (!checksWaysInto(context, name)) return null;
+  if (!checksWaysInto(context, name)) return;
   const exchange = vhostOf(context, identity.vhost).exchanges.get(name);
   const isKnown = exchange !== undefined && !(exchange.type instanceof UnknownExchangeType);
-  if (isKnown ? !exchange.hasTopicPermissions : !mayBecomeTopic(identity, name)) return null;
+  if (isKnown ? !exchange.hasTopicPermissions : !mayBecomeTopic(identity, name)) return;
   const refusal = keyRefusal(identity, 'write', name, onlyKeyOf(way, identity) ?? ANY_KEY);
+  if (refusal === null) return;
   const remedies = [
     ...(exchange === undefined && identity.rights.isExternal === true ? ['declare the exchange first'] : []),
     REMEDIES[way.kind],
@@ -53,7 +47,7 @@ export function wayRefusal(context: SessionContext, identity: Identity, way: Way
       ? 'or allow the topic'
       : 'allow the topic, or set topic_permissions.check_indirect = false',
   ];
-  return explained(refusal, `: ${remedies.join(', ')}`);
+  throw explained(refusal, `: ${remedies.join(', ')}`);
 }
 
 /**
