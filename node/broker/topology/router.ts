@@ -7,6 +7,7 @@
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Exchange } from '../exchange/exchange.ts';
 import { Matches, type Release } from '../exchange/matches.ts';
+import { forgedKeyProblem } from './literal-binding.ts';
 import type { Vhost } from './vhost.ts';
 
 export class Router {
@@ -38,7 +39,12 @@ export class Router {
     matches.begin(exchange, message, topic, release);
     for (let i = 0; i < matches.exchanges.length; i++) {
       const current = matches.exchanges[i]!;
-      matches.ask(current, routingKey, extraRoutingKeys);
+      const problem =
+        i > 0 && extraRoutingKeys.length > 0 && current.hasTopicPermissions
+          ? forgedKeyProblem(current, matches.exchanges, [routingKey, ...extraRoutingKeys], vhost.guards.mayCarry)
+          : null;
+      if (problem === null) matches.ask(current, routingKey, extraRoutingKeys);
+      else matches.refuse(problem);
       if (matches.found === 0 && current.alternateExchange !== null) {
         const alternate = vhost.exchanges.get(current.alternateExchange);
         if (alternate !== undefined) matches.walkLater(alternate);
