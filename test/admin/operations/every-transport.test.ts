@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { after, describe, test } from 'node:test';
 import { type ConfirmChannel, connect } from 'amqplib';
 import { connectAsync } from 'mqtt';
-import { summaryLines } from '../../../node/admin/declared/methods.ts';
+import { summaryLines } from '../../../node/admin/previews/lines.ts';
 import type { Preview } from '../../../node/admin/previews/preview.ts';
 import { controlOf } from '../../cli/support/real-node.ts';
 import { declareDelayed, HOUR_MS } from '../../plugins/delayed/support.ts';
@@ -258,7 +258,7 @@ const CASES: Readonly<Record<string, Case>> = {
     arrange: consume,
     http: ['permissions/V/V', { ...rights('.*'), write: '' }],
     line: 'set_permissions V .*  .*',
-    says: /^The user loses[^\n]*$/,
+    says: /^The user loses.*\nwarning: A refused publish.*$/,
   },
   'clear permissions': {
     arrange: consume,

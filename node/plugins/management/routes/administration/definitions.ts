@@ -94,12 +94,11 @@ async function* onePerTurn(pieces: Iterable<string>): AsyncGenerator<string> {
   }
 }
 
-async function* previewPieces({ changes, skipped, warnings, policies }: ImportPreview): AsyncGenerator<string> {
+async function* previewPieces({ changes, skipped, ...optional }: ImportPreview): AsyncGenerator<string> {
   yield '{"changes":';
   yield* jsonPieces(changes);
   yield ',"skipped":';
   yield* jsonPieces(skipped);
-  if (warnings !== undefined) yield `,"warnings":${JSON.stringify(warnings)}`;
-  if (policies !== undefined) yield `,"policies":${JSON.stringify(policies)}`;
+  for (const [name, value] of Object.entries(optional)) yield `,"${name}":${JSON.stringify(value)}`;
   yield '}';
 }
