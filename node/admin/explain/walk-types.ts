@@ -1,4 +1,5 @@
 /** The path of a message, as part of an explanation. Types only; `route/` computes it. */
+import type { BindingDefinition } from '../../../cluster/metadata/definitions.ts';
 
 export interface StepBinding {
   readonly kind: 'queue' | 'exchange';
@@ -15,6 +16,10 @@ export interface RouteStep {
   /** The first bindings that match. */
   readonly bindings: readonly StepBinding[];
   readonly matchCount: number;
+  /** The bindings that would match, if they were not suspended. */
+  readonly suspended: readonly BindingDefinition[];
+  /** The bindings that match, but whose user loses the key to `owner`, who has a longer name. */
+  readonly separated: readonly { readonly binding: BindingDefinition; readonly owner: string }[];
   /** Bindings of the exchange, whether they match or not. */
   readonly boundCount: number;
   /** The alternate exchange, if no binding matches and there is one. */

@@ -68,12 +68,15 @@ export class Binding {
   readonly destination: Destination;
   /** Index in its bucket, or -1 if it is in none. */
   bucketIndex: number;
+  /** See `topology/suspensions.ts`. */
+  isSuspended: boolean;
 
   constructor(definition: BindingDefinition, source: Exchange, destination: Destination) {
     this.definition = definition;
     this.source = source;
     this.destination = destination;
     this.bucketIndex = -1;
+    this.isSuspended = false;
   }
 }
 

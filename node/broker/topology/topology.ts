@@ -21,23 +21,29 @@ import { POLICY_STEPS_PER_TURN } from '../../../cluster/metadata/policy-match.ts
 import { BEHAVIOUR_ROW_KEY } from '../../../cluster/metadata/quorum-behaviour.ts';
 import type { MetadataListener, MetadataView } from '../../../cluster/metadata-client.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
+import type { TurnQueue } from '../../../proto/base/time/turn-queue.ts';
 import { hasMovableWork } from '../calls/movable-work.ts';
-import { Binding, type Destination, QueueDestination } from '../exchange/binding.ts';
+import { Binding, QueueDestination } from '../exchange/binding.ts';
 import { DefaultTable } from '../exchange/default-exchange.ts';
 import { type BindingTable, Exchange, type ExchangeType } from '../exchange/exchange.ts';
+import type { TopicRights } from '../exchange/matches.ts';
 import type { ExchangeTypes } from '../exchange/registry.ts';
 import { UnknownExchangeType } from '../exchange/unknown-type.ts';
 import type { ReplyDirectory } from '../front-end/reply-to.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import type { EffectivePolicy } from '../queue/settings/arguments.ts';
 import { alternateExchangeOf, type Policies } from './policies.ts';
-import { Vhost } from './vhost.ts';
+import { Suspensions } from './suspensions.ts';
+import { type RouteGuards, Vhost } from './vhost.ts';
 
 export interface TopologyParts {
   readonly nodeId: string;
   readonly exchangeTypes: ExchangeTypes;
   readonly policies: Policies;
+  readonly rights: TopicRights | null;
+  readonly turn: TurnQueue;
   readonly replies: ReplyDirectory;
+  readonly guards?: RouteGuards;
   makeQueue(definition: QueueDefinition, policy: EffectivePolicy): LiveQueue;
   /** Returns the replacement for a local queue that becomes replicated. Returns null if the queue object stays. */
   successorOf(queue: LiveQueue, definition: QueueDefinition, policy: EffectivePolicy): LiveQueue | null;
@@ -53,8 +59,8 @@ export class Topology implements MetadataListener {
   readonly queuesById = new Map<number, QueueDestination>();
   private readonly view: MetadataView;
   private readonly parts: TopologyParts;
+  private readonly suspensions: Suspensions;
   private currentGeneration = 1;
-  private reroutedGeneration = 1;
   private createdTables = 0;
   private readonly starting: LiveQueue[] = [];
   private readonly ending: LiveQueue[] = [];
@@ -62,6 +68,7 @@ export class Topology implements MetadataListener {
   constructor(view: MetadataView, parts: TopologyParts) {
     this.view = view;
     this.parts = parts;
+    this.suspensions = new Suspensions(parts, () => this.expireRoutes());
     parts.exchangeTypes.subscribe((name) => name !== null && this.replaceType(name));
     parts.exchangeTypes.policyOf = (definition) => {
       const live = this.vhosts.get(definition.vhost)?.exchanges.get(definition.name);
@@ -76,6 +83,10 @@ export class Topology implements MetadataListener {
   /** Increases with every change that can invalidate a cached route. */
   get generation(): number {
     return this.currentGeneration;
+  }
+
+  isSuspended(binding: BindingDefinition): boolean {
+    return this.vhosts.get(binding.vhost)?.bindings.get(bindingKey(binding))?.isSuspended === true;
   }
 
   /** Invalidates all cached routes, after a change outside the metadata such as external permissions or a trace. */
@@ -120,25 +131,15 @@ export class Topology implements MetadataListener {
       policyVhosts ??= new Set();
       policyVhosts.add((change.after ?? change.before)!.vhost);
     }
+    this.suspensions.flush();
     if (isRoutingChanged) this.currentGeneration++;
     this.startAndEnd();
     if (policyVhosts !== null) for (const name of policyVhosts) this.refreshLater(name);
   }
 
-  /** Returns the users with a topic binding that they could not make again, if its way may have changed since the last call. */
-  takeReroutedUsers(): Iterable<string> {
-    if (this.reroutedGeneration === this.currentGeneration) return [];
-    this.reroutedGeneration = this.currentGeneration;
-    return this.vhosts.values().flatMap(({ topicBindings }) => topicBindings.refusedUsers());
-  }
-
   /** Gives a queue its current policy. */
   refreshQueue({ queue }: QueueDestination): void {
-    const { definition, settings } = queue;
-    queue.onDefinition(definition, this.parts.policies.ofQueue(definition));
-    const { deadLetterExchange, deadLetterRoutingKey } = queue.settings;
-    if (deadLetterExchange !== settings.deadLetterExchange || deadLetterRoutingKey !== settings.deadLetterRoutingKey)
-      this.onWaysChanged('queue', definition);
+    queue.onDefinition(queue.definition, this.parts.policies.ofQueue(queue.definition));
   }
 
   refreshExchange(exchange: Exchange): void {
@@ -146,11 +147,6 @@ export class Topology implements MetadataListener {
     if (JSON.stringify(policy) === JSON.stringify(exchange.policy)) return;
     exchange.policy = policy;
     exchange.alternateExchange = alternateExchangeOf(exchange.definition, policy);
-    this.onWaysChanged('exchange', exchange.definition);
-  }
-
-  private onWaysChanged(kind: Destination['kind'], { vhost, name }: QueueDefinition | ExchangeDefinition): void {
-    this.vhosts.get(vhost)?.topicBindings.onWaysChanged(kind, name);
     this.currentGeneration++;
   }
 
@@ -169,20 +165,23 @@ export class Topology implements MetadataListener {
       case 'exchanges':
         if (change.before !== null) this.removeExchange(change.before, change.after);
         if (change.after !== null) this.addExchange(change.after);
-        this.onWaysChanged('exchange', (change.after ?? change.before)!);
         return true;
       case 'queues':
         if (change.before !== null && change.before.id !== change.after?.id) this.removeQueue(change.before);
         if (change.after !== null) this.putQueue(change.after);
-        this.onWaysChanged('queue', (change.after ?? change.before)!);
         return true;
       case 'bindings':
         if (change.before !== null) this.removeBinding(change.key, change.before);
         if (change.after !== null) this.addBinding(change.key, change.after);
         return true;
+      case 'topicPermissions': {
+        const { vhost, user, exchange } = (change.after ?? change.before)!;
+        const source = this.vhosts.get(vhost)?.exchanges.get(exchange);
+        if (source !== undefined) this.suspensions.onPermissionChanged(source, user);
+        return true;
+      }
       case 'users':
       case 'permissions':
-      case 'topicPermissions':
       case 'policies':
       case 'operatorPolicies':
         return true;
@@ -193,7 +192,7 @@ export class Topology implements MetadataListener {
 
   private putVhost(definition: VhostDefinition): void {
     const vhost = this.vhosts.get(definition.name);
-    if (vhost === undefined) this.vhosts.set(definition.name, new Vhost(definition));
+    if (vhost === undefined) this.vhosts.set(definition.name, new Vhost(definition, this.parts.guards));
     else vhost.definition = definition;
   }
 
@@ -235,7 +234,9 @@ export class Topology implements MetadataListener {
         if (exchange.definition.type === name) exchange.type = type;
         else if (exchange.type.hasBase !== true) continue;
         exchange.table = this.createTable(exchange.type, exchange.definition);
-        for (const binding of exchange.bindingsFrom) exchange.table.add(binding);
+        exchange.suspendedTable = null;
+        for (const binding of exchange.bindingsFrom) binding.bucketIndex = -1; // its bucket ends with the former table
+        for (const binding of exchange.bindingsFrom) this.suspensions.add(binding);
       }
     }
     this.currentGeneration++;
@@ -315,13 +316,12 @@ export class Topology implements MetadataListener {
     }
     if (definition.source === '' || (destination.kind === 'exchange' && definition.destination === '')) return;
     const binding = new Binding(definition, source, destination);
-    source.table.add(binding);
+    this.suspensions.add(binding);
     source.bindingsFrom.add(binding);
     source.bindingOrder = Math.max(source.bindingOrder, binding.definition.order ?? 0);
     destination.bindingsTo.add(binding);
     if (destination.kind === 'queue') destination.countBinding(definition, 1);
     vhost.bindings.set(key, binding);
-    vhost.topicBindings.add(binding);
   }
 
   /** Retries the bindings whose exchange or queue was missing. */
@@ -338,8 +338,7 @@ export class Topology implements MetadataListener {
     const binding = vhost?.bindings.get(key);
     if (vhost === undefined || binding === undefined) return;
     vhost.bindings.delete(key);
-    vhost.topicBindings.delete(binding);
-    binding.source.table.remove(binding);
+    this.suspensions.remove(binding);
     binding.source.bindingsFrom.delete(binding);
     binding.destination.bindingsTo.delete(binding);
     if (binding.destination.kind === 'queue') binding.destination.countBinding(binding.definition, -1);

@@ -4,8 +4,9 @@ import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { Binding, QueueDestination } from '../exchange/binding.ts';
 import type { Exchange } from '../exchange/exchange.ts';
+import type { TopicRights } from '../exchange/matches.ts';
 import type { Identity } from '../front-end/session.ts';
-import { BindingsByUser } from './bindings-by-user.ts';
+import type { MayCarry } from './literal-binding.ts';
 
 export interface TracedMessage {
   readonly type: 'published' | 'received';
@@ -24,8 +25,17 @@ export interface FirehoseTap {
   onMessage(traced: TracedMessage): void;
 }
 
+/** The topic permissions that decide while a message is routed. */
+export interface RouteGuards {
+  readonly rights: TopicRights | null;
+  readonly mayCarry: MayCarry;
+}
+
+const NO_GUARDS: RouteGuards = { rights: null, mayCarry: () => true };
+
 export class Vhost {
   definition: VhostDefinition;
+  readonly guards: RouteGuards;
   readonly exchanges = new Map<string, Exchange>();
   readonly queues = new Map<string, QueueDestination>();
   /** Separate from `queues`, so that routing and the requests of clients cannot find them. */
@@ -34,11 +44,11 @@ export class Vhost {
   readonly bindings = new Map<string, Binding>();
   /** Bindings whose exchange or queue is missing, by the same key. They occur only in damaged metadata. */
   readonly danglingBindings = new Map<string, BindingDefinition>();
-  readonly topicBindings: BindingsByUser = new BindingsByUser(this);
   /** Readers of the firehose on this node. Call `Topology.expireRoutes` after a change. */
   taps: readonly FirehoseTap[] = [];
 
-  constructor(definition: VhostDefinition) {
+  constructor(definition: VhostDefinition, guards = NO_GUARDS) {
+    this.guards = guards;
     this.definition = definition;
   }
 

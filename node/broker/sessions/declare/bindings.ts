@@ -3,18 +3,22 @@
  * the checks and the error texts are RabbitMQ's (behaviours 54, 60, 66, 67, 69, 96, 142, 145).
  */
 
+import type { Command } from '../../../../cluster/metadata/commands.ts';
 import type { BindingDefinition } from '../../../../cluster/metadata/definitions.ts';
 import { bindingKey } from '../../../../cluster/metadata/keys.ts';
+import { isSessionQueue } from '../../../../cluster/metadata/subscription-queue.ts';
+import { boundBy, isBoundBy, isLoginOf } from '../../../access/user-names.ts';
 import { checkNotDefaultExchange, notFound, withoutLineEnds } from '../../base/names.ts';
-import { preconditionFailed } from '../../base/refusal.ts';
+import { preconditionFailed, Refusal } from '../../base/refusal.ts';
 import type { BindingRequest, Identity } from '../../front-end/session.ts';
-import { checkPermission, checkWayInto, topicRefusal } from '../../publishing/permissions.ts';
+import { checkPermission, topicRefusal } from '../../publishing/permissions.ts';
 import type { Vhost } from '../../topology/vhost.ts';
-import { checkQueuePermission, checkWayOnward, sessionRefusal } from '../queue-rights.ts';
+import { checkQueuePermission, sessionRefusal } from '../queue-rights.ts';
 import { propose, type SessionContext, vhostOf } from '../session-context.ts';
 import { checkOwner } from './declare-queue.ts';
+import { checkWayInto } from './ways-in.ts';
 
-/** Creates a binding. If it exists, nothing is written to the log. @throws Refusal */
+/** Creates a binding. If it exists, nothing is written, unless the user takes it over on a topic exchange. @throws Refusal */
 export async function bind(context: SessionContext, identity: Identity, request: BindingRequest): Promise<void> {
   const binding = definitionOf(identity, request);
   checkRights(context, identity, binding);
@@ -24,10 +28,24 @@ export async function bind(context: SessionContext, identity: Identity, request:
   const queue = binding.destinationKind === 'queue' ? vhost.queues.get(binding.destination)!.queue : null;
   source.type.checkBinding?.(binding, source.definition, queue?.definition.type ?? 'exchange');
   checkExclusive(vhost, identity, binding);
-  if (vhost.bindings.has(bindingKey(binding))) return;
-  if (queue === null) checkWayInto(identity, vhost.exchanges.get(binding.destination), null);
-  checkWayOnward(context, identity, 'exchange', binding.source, binding.routingKey);
-  const reply = await propose(context, { type: 'declare-binding', binding });
+  const existing = vhost.bindings.get(bindingKey(binding));
+  if (existing === undefined) return write(context, identity, binding, { type: 'declare-binding', binding });
+  if (!source.hasTopicPermissions || isBoundBy(identity, existing.definition)) return;
+  await write(context, identity, binding, takeoverOf(binding, source.definition.isAutoDelete)).catch((error) => {
+    // A binding that routes serves this user as it is.
+    if (existing.isSuspended || !(error instanceof Refusal)) throw error;
+  });
+}
+
+async function write(context: SessionContext, identity: Identity, binding: BindingDefinition, command: Command) {
+  const vhost = vhostOf(context, identity.vhost);
+  if (binding.destinationKind === 'exchange') {
+    const sourceType = vhost.exchanges.get(binding.source)!.definition.type;
+    const way = { exchange: binding.destination, sourceType, bindingKey: binding.routingKey };
+    checkWayInto(context, identity, { kind: 'binding', ...way });
+  }
+  const answer = await propose(context, command);
+  const reply = answer.type === 'batch-refused' ? answer.reply : answer;
   if (reply.type === 'refused') throw preconditionFailed(reply.reason);
   // The source or destination was deleted meanwhile. The bind fails even if it has been declared again since.
   if (reply.type === 'not-found') {
@@ -36,27 +54,48 @@ export async function bind(context: SessionContext, identity: Identity, request:
   }
 }
 
+/** Replaces a binding in one command, so that no message falls into a gap. A stand-in keeps an auto-delete exchange. */
+function takeoverOf(binding: BindingDefinition, isAutoDelete: boolean): Command {
+  const standIn: BindingDefinition = { ...binding, arguments: [...binding.arguments, ['x-takeover', { t: 'V' }]] };
+  const steps: Command[] = [
+    { type: 'declare-binding', binding: standIn },
+    { type: 'delete-binding', binding },
+    { type: 'declare-binding', binding },
+    { type: 'delete-binding', binding: standIn },
+  ];
+  return { type: 'batch', commands: isAutoDelete ? steps : steps.slice(1, -1) };
+}
+
 /** Removes a binding if it exists. @throws Refusal */
 export async function unbind(context: SessionContext, identity: Identity, request: BindingRequest): Promise<void> {
   const binding = definitionOf(identity, request);
-  checkRights(context, identity, binding);
+  const existing = context.metadata.view.get('bindings', bindingKey(binding));
+  if (existing === null || !mayRemoveOwn(identity, existing)) checkRights(context, identity, binding);
   const vhost = vhostOf(context, identity.vhost);
-  if (context.metadata.view.get('bindings', bindingKey(binding)) === null) return;
+  if (existing === null) return;
   checkExclusive(vhost, identity, binding);
   const reply = await propose(context, { type: 'delete-binding', binding });
   if (reply.type === 'refused') throw preconditionFailed(reply.reason);
 }
 
 function definitionOf(identity: Identity, request: BindingRequest): BindingDefinition {
-  return {
+  return boundBy(identity, {
     vhost: identity.vhost,
     source: withoutLineEnds(request.source),
     destinationKind: request.destinationKind,
     destination: withoutLineEnds(request.destination),
     routingKey: request.routingKey,
     arguments: request.arguments,
-    user: identity.user,
-  };
+  });
+}
+
+/** A user needs no right to remove its own binding. A token must write to the destination, because a name can have many. */
+function mayRemoveOwn(identity: Identity, binding: BindingDefinition): boolean {
+  const { vhost, user, destinationKind, destination } = binding;
+  // Many devices can share the user of an MQTT session.
+  if (isSessionQueue(destination) || !identity.rights.mayEnterVhost(vhost)) return false;
+  if (identity.rights.isExternal !== true) return isBoundBy(identity, binding);
+  return isLoginOf(user, identity) && identity.rights.isAllowed(vhost, 'write', destinationKind, destination);
 }
 
 function checkRights(context: SessionContext, identity: Identity, binding: BindingDefinition): void {

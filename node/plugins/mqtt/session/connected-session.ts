@@ -6,9 +6,12 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type MqttSessionRecord, rowKey } from '../../../../cluster/metadata/definitions.ts';
+import { subscriberOf } from '../../../../cluster/metadata/subscription-queue.ts';
 import { whenDecided } from '../../../access/access.ts';
+import { isLoginOf } from '../../../access/user-names.ts';
 import { Refusal } from '../../../broker/base/refusal.ts';
 import { checkPermission } from '../../../broker/publishing/permissions.ts';
+import { bindingRefusal } from '../../../broker/sessions/queue-rights.ts';
 import type { SessionClient, SessionEnding, SessionRequest, SubscriptionRequest } from '../interfaces/sessions.ts';
 import { ATTEMPTS_MAX, type SessionsContext } from './context.ts';
 import type { Locks } from './locks.ts';
@@ -86,6 +89,7 @@ export class ConnectedSession {
     await whenDecided(() => checkQueues(services, request));
     try {
       await checkLeftMessages(services, request);
+      await checkOtherBindings(services, request);
       if (!request.isCleanStart && mayBeResumed(services, request)) await loadSubscriptions(services, request);
       else await checkEnding(services, request);
     } catch (error) {
@@ -260,11 +264,29 @@ async function checkEnding(context: SessionsContext, request: SessionRequest): P
   }
 }
 
+/** Refuses another user if the session has a binding that it could not make, such as one of an operator. @throws Refusal */
+async function checkOtherBindings(context: SessionsContext, request: SessionRequest): Promise<void> {
+  const { identity } = request.broker;
+  if (usersOf(context, request).some((user) => isLoginOf(user, identity))) return;
+  const others = queuesOf(context, request)
+    .flatMap(({ vhost, name }) => [...context.metadata.view.bindingsTo(vhost, 'queue', name)])
+    .filter((binding) => binding.source !== context.exchange || subscriberOf(binding) === null);
+  for (const [index, binding] of others.entries()) {
+    const refusal = await whenDecided(() => bindingRefusal(context.broker, identity, binding));
+    if (refusal !== null) throw refusal;
+    if ((index + 1) % SUBSCRIPTIONS_PER_TURN === 0) await nextTurn();
+  }
+}
+
 /** Returns whether all users of a session are deleted. A device with new credentials then replaces it with an empty one. */
 function isAbandoned(context: SessionsContext, request: SessionRequest): boolean {
-  const bindings = Array.from(storedSubscriptions(context, request), ({ binding }) => binding);
-  const owned: readonly { readonly user: string }[] = bindings.length > 0 ? bindings : queuesOf(context, request);
-  return owned.length > 0 && owned.every(({ user }) => context.access.isDeleted(user));
+  const users = usersOf(context, request);
+  return users.length > 0 && users.every((user) => context.access.isDeleted(user));
+}
+
+function usersOf(context: SessionsContext, request: SessionRequest): string[] {
+  const users = Array.from(storedSubscriptions(context, request), ({ binding }) => binding.user);
+  return users.length > 0 ? users : queuesOf(context, request).map(({ user }) => user);
 }
 
 function mayBeResumed(context: SessionsContext, request: SessionRequest): boolean {

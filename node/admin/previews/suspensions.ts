@@ -1,0 +1,67 @@
+/** Names the bindings that topic permissions suspend or resume, for a preview and after the change. */
+import type { TopicPermissionDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { MetadataView } from '../../../cluster/metadata-client.ts';
+import { InternalPermissions } from '../../access/internal-permissions.ts';
+import { Slices } from '../../base/slices.ts';
+import { count } from '../../base/words.ts';
+import type { Binding } from '../../broker/exchange/binding.ts';
+import { bindingsUnder, isSuspended } from '../../broker/topology/suspensions.ts';
+import { describeBinding, TAKEOVER_ADVICE } from '../explain/route/explain-route.ts';
+import type { ObjectOperations } from '../objects/object-operations.ts';
+import { named, note, warning } from './outcome.ts';
+
+/** Further bindings are only counted. */
+const NAMED_MAX = 100;
+
+type Grantees = { readonly users: readonly string[]; readonly vhost: string };
+
+export async function previewSuspensions(grantees: Grantees, after: MetadataView, objects: ObjectOperations) {
+  const { suspended, resumed } = await judge(grantees, after, objects);
+  const stopped = suspended.filter((binding) => !binding.isSuspended);
+  return [
+    ...(await warningsOf(stopped, objects)).map((sentence) => warning('binding-suspended', sentence)),
+    ...sentences('Resumes', resumed, () => '').map((sentence) => note('binding-resumed', sentence)),
+  ];
+}
+
+/** Returns the warnings after a topic permission was set. */
+export async function suspensionWarnings({ user, vhost }: TopicPermissionDefinition, objects: ObjectOperations) {
+  return warningsOf((await judge({ users: [user], vhost }, objects.declared, objects)).suspended, objects);
+}
+
+/** Like `suspensionWarnings`, for the users of an import in one virtual host. */
+export async function importWarnings(grantees: Grantees, objects: ObjectOperations) {
+  return warningsOf((await judge(grantees, objects.declared, objects)).suspended, objects);
+}
+
+async function judge({ users, vhost }: Grantees, view: MetadataView, objects: ObjectOperations) {
+  const [permissions, slices] = [new InternalPermissions(view, () => {}), new Slices()];
+  const found: Record<'suspended' | 'resumed', Binding[]> = { suspended: [], resumed: [] };
+  for (const source of [...(objects.parts.broker.topology.vhosts.get(vhost)?.exchanges.values() ?? [])]) {
+    for (const binding of bindingsUnder(source, users)) {
+      if (isSuspended(binding, permissions)) found.suspended.push(binding);
+      else if (binding.isSuspended) found.resumed.push(binding);
+      await slices.pause();
+    }
+  }
+  return found;
+}
+
+async function warningsOf(bindings: readonly Binding[], objects: ObjectOperations): Promise<string[]> {
+  const ends = new Set(bindings.slice(0, NAMED_MAX).map(({ destination }) => destination));
+  const queues = [...ends].flatMap((end) => (end.kind === 'queue' ? end.queue.definition : []));
+  const consumers = await objects.survey().consumers(queues, ['queue_name', 'consumer_tag', 'user']);
+  const othersOf = ({ definition: { destinationKind, destination, user } }: Binding): string => {
+    const others = consumers
+      .filter((row) => destinationKind === 'queue' && row['queue_name'] === destination && row['user'] !== user)
+      .map((row) => `${row['consumer_tag']} of ${row['user']}`);
+    return others.length === 0 ? '' : ` Its messages also stop for ${named(others, 'other consumer')}.`;
+  };
+  return bindings.length === 0 ? [] : [...sentences('Suspends', bindings, othersOf), TAKEOVER_ADVICE];
+}
+
+function sentences(verb: string, bindings: readonly Binding[], detailOf: (binding: Binding) => string): string[] {
+  const shown = bindings.slice(0, NAMED_MAX).map((it) => `${verb} ${describeBinding(it.definition)}.${detailOf(it)}`);
+  const rest = bindings.length - shown.length;
+  return rest === 0 ? shown : [...shown, `${verb} ${count(rest, 'further binding')}.`];
+}
