@@ -259,6 +259,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       owner,
       deadlines,
       firstReads: new FirstReads(),
+      dueLine: new Set(),
       hashSeed,
       streamReads: new ReadBudget(lender, this.transit, turn),
       output: this.output,

@@ -154,6 +154,8 @@ export interface QueueContext extends PagerContext, ShareContext {
   readonly owner: QueueOwner;
   readonly deadlines: Deadlines;
   readonly firstReads: FirstReads;
+  /** The queues whose due messages wait for the disk, in order. */
+  readonly dueLine: Set<{ wake(): void }>;
   readonly output: Loans;
   /** A random number for hashing what clients choose. */
   readonly hashSeed: number;
