@@ -18,6 +18,7 @@ import { BY_KEY, RETRY, Scene } from './group-scene.ts';
 
 const HOUR_MS = 3_600_000;
 const DEAD = { 'dead-letter-exchange': 'dead' };
+const LARGE = { body: 'x'.repeat(100_000) };
 const SMALL = { limits: { windowBytesMax: 4000 } };
 /** An idle queue keeps this window. */
 const roomy = (bytes: number): BenchOptions => ({
@@ -73,6 +74,12 @@ class Jobs extends Scene {
     }
     return bodies;
   }
+}
+
+/** Other queues keep the disk of the node busy from now on. */
+function behindDisk(jobs: Jobs): Jobs {
+  mock.getter(jobs.store, 'unwrittenBytes', () => 1e9);
+  return jobs;
 }
 
 test('only a future time delays a message, and only with the feature', () => {
@@ -351,12 +358,54 @@ test('a large message is read only with a loan, and does not wait in memory for 
   await pass(950);
   const { diskReads } = counters;
   assert.deepEqual([contents.pager.memoryBytes, borrow.mock.callCount()], [0, diskReads]);
-  const busyDisk = mock.getter(jobs.store, 'unwrittenBytes', () => 1e9);
+  const earlier = behindDisk(new Jobs({}, { dueLine: jobs.context.dueLine }).plan('large', 10, LARGE));
+  earlier.advance(10);
+  behindDisk(jobs);
   await pass(1000);
-  assert.deepEqual([jobs.counts, contents.pager.memoryBytes, counters.diskReads], [[0, 1], 0, diskReads]);
-  busyDisk.mock.restore();
+  assert.deepEqual([jobs.counts, contents.pager.memoryBytes, counters.diskReads], [[0, 1], 0, diskReads + 1]);
+  earlier.settle();
   await pass(100);
   assert.deepEqual(jobs.counts, [1, 0]);
+});
+
+test('small due messages are on time while the disk is behind with other queues', () => {
+  const jobs = behindDisk(new Jobs()).consume();
+  for (let i = 0; i < 200; i++) assert.equal(jobs.plan(`job${i}`, 100).pass(100).got(), `job${i}`);
+});
+
+test('while the disk is behind, a burst of due messages writes one batch for each commit', () => {
+  const jobs = new Jobs({}, { ...roomy(1e7), limits: { windowBytesMax: 1e7, unwrittenBytesMax: 100_000 } });
+  behindDisk(jobs.plan(many(100), 100, { body: 'x'.repeat(10_000) })).advance(1000);
+  assert.deepEqual(jobs.counts, [10, 90]);
+  jobs.commit();
+  jobs.advance(1000);
+  assert.deepEqual(jobs.counts, [20, 80]);
+});
+
+test('a burst of small due messages goes on while another queue is first in the line', () => {
+  const options = { ...roomy(1e7), dueLine: new Set<never>() };
+  behindDisk(new Jobs({}, options).plan('large', 100, LARGE)).advance(100);
+  const jobs = behindDisk(new Jobs({}, options).plan(many(1000), 100));
+  assert.deepEqual(jobs.pass(100).counts, [1000, 0]);
+});
+
+test('while the disk is behind, queues with large due messages take turns in the order of their arrival', () => {
+  const options = { ...roomy(1e7), dueLine: new Set<never>() };
+  const limits = { ...options.limits, unwrittenBytesMax: 1000 };
+  const all = [1, 2, 3, 4].map(() => behindDisk(new Jobs({}, { ...options, limits }).plan('a b', 100, LARGE)));
+  const [first, deleted, purged, last] = all as [Jobs, Jobs, Jobs, Jobs];
+  const ready = (): number[] => {
+    for (const jobs of all) jobs.turn();
+    return [first, last].map(({ counts }) => counts[0]);
+  };
+  for (const jobs of all) jobs.advance(1000);
+  assert.deepEqual(ready(), [1, 0]);
+  first.commit();
+  deleted.queue.onDeleted();
+  purged.purge();
+  assert.deepEqual(ready(), [1, 1]);
+  last.commit();
+  assert.deepEqual(ready(), [2, 1]);
 });
 
 test('the priorities 254 and 255 keep their lane of level 20, so new messages do not overtake a stored backlog', () => {

@@ -232,6 +232,7 @@ export interface BenchOptions {
   /** For benches that are on one node. */
   readonly shares?: Pick<StreamContext, 'shares' | 'largeQueues'>;
   readonly windows?: WindowBudget;
+  readonly dueLine?: StreamContext['dueLine'];
 }
 
 export class TestBench {
@@ -283,6 +284,7 @@ export class TestBench {
       deadlines: this.deadlines,
       meters: new BrokerMeters(),
       firstReads,
+      dueLine: this.options.dueLine ?? new Set(),
       hashSeed: 1,
       streamReads: new ReadBudget(lender, new Share(null), turn),
       output: new Loans(lender),

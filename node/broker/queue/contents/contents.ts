@@ -251,7 +251,7 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
 
   /** Creates the schedule at first use. */
   openSchedule(): Schedule {
-    this.schedule ??= this.pager.manage(new Schedule(this, this.context));
+    this.schedule ??= this.pager.manage(new Schedule(this, this.queue, this.context));
     this.lanes.laneOf(SCHEDULED_LANE).scheduled = this.schedule;
     return this.schedule;
   }
@@ -265,10 +265,8 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
     lane.handedOutBelow = lane.reads.recoveredBelow = recovered.handedOutBelow;
   }
 
-  /** Like a publish, a due message waits for the disk. */
   get takesDue(): boolean {
-    const { store, limits } = this.context;
-    return this.boundPlanner?.mayDeliver !== false && store.unwrittenBytes <= limits.unwrittenBytesMax;
+    return this.boundPlanner?.mayDeliver !== false;
   }
 
   /** Makes a scheduled message ready, unless it has expired while it waited. */
@@ -415,6 +413,7 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
     this.lanes.clear();
     this.pager.stop();
     this.share.set(0);
+    this.schedule?.writes.leave();
     this.delayed = this.schedule = null;
     this.endGroups();
     this.purged = null;

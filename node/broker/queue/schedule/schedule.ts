@@ -23,6 +23,7 @@ import type { Pager } from '../pager/pager.ts';
 import type { QueueShare } from '../queue-share.ts';
 import { deliveryTimeOf } from './delivery-time.ts';
 import { DueHeap } from './due-heap.ts';
+import { DueWrites } from './due-writes.ts';
 
 /** A content is fetched this long before it is due. */
 const SOON_MS = 500;
@@ -53,6 +54,7 @@ export interface ScheduleOwner {
 export class Schedule extends PositionList {
   /** No message is due later. */
   latestMs = 0;
+  readonly writes: DueWrites;
   private readonly contents: ScheduleOwner;
   private readonly context: QueueContext;
   private readonly reads: LaneReads;
@@ -73,8 +75,9 @@ export class Schedule extends PositionList {
   /** A recovered message that was due by this time may have been delivered by a former leader. */
   private repeatedUntilMs = -1;
 
-  constructor(contents: ScheduleOwner, context: QueueContext) {
+  constructor(contents: ScheduleOwner, queue: { wake(): void }, context: QueueContext) {
     super();
+    this.writes = new DueWrites(queue, contents.log, context);
     this.contents = contents;
     this.context = context;
     this.reads = contents.pager.readsOf(SCHEDULED_LANE);
@@ -115,7 +118,7 @@ export class Schedule extends PositionList {
 
   /** Passes due messages to the owner. Returns the time until it must be called again, which is 0 for the next turn. */
   advance(): number {
-    const { later, near, contents } = this;
+    const { later, near } = this;
     const nowMs = this.context.clock.wallMs();
     const isMissing = this.omittedMs <= nowMs + NEAR_MS || (this.omittedMs !== NEVER && later.length === 0);
     if (!this.isScanning && (isMissing || later.length > 2 * this.count + MOVES_PER_TURN_MAX)) this.indexAgain();
@@ -127,16 +130,25 @@ export class Schedule extends PositionList {
       near.push(dueMs, position);
       if (dueMs > nowMs && near.length <= NEAR_ROWS_MAX) this.storeRow(dueMs, position);
     }
-    for (let count = 0; contents.takesDue;) {
-      const item = this.peek(nowMs);
-      if (item === null || !contents.onDue(item)) break;
-      if (++count === MOVES_PER_TURN_MAX) return 0;
-    }
-    if (left === 0) return 0;
+    const outcome = this.passDue(nowMs);
+    this.writes.endTurn(outcome !== 'refused' && Math.min(this.soon.dueMs, near.dueMs) <= nowMs);
+    if (outcome === 'more' || left === 0) return 0;
     const fetchMs = near.dueMs - (this.hasRoom ? SOON_MS / 2 : 0);
     const atMs = Math.min(this.soon.dueMs, fetchMs, Math.min(later.dueMs, this.omittedMs) - NEAR_MS + SOON_MS);
     if (atMs === NEVER) return NEVER;
     return atMs > nowMs ? Math.min(atMs - nowMs, NEAR_MS) : RETRY_MS; // the clock may be set meanwhile
+  }
+
+  /** Returns `more` if it has reached the limit of a turn, and `refused` if the owner takes no message at present. */
+  private passDue(nowMs: number): 'done' | 'more' | 'refused' {
+    const { contents, writes } = this;
+    for (let count = 0; count < MOVES_PER_TURN_MAX; count++) {
+      if (!contents.takesDue) return 'refused';
+      const item = writes.isOpen ? this.peek(nowMs) : null;
+      if (item === null || !writes.take(MESSAGE_OVERHEAD_BYTES + item.bodyBytes)) return 'done';
+      if (!contents.onDue(item)) return 'refused';
+    }
+    return 'more';
   }
 
   /** Returns the first message if it is due by `untilMs` and has its content. It also fetches the next ones. */
