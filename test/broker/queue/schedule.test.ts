@@ -264,6 +264,22 @@ test('a client keeps such a message in a failover', () => {
   assert.equal(jobs.got(), 'a');
 });
 
+test('the queue of a link does not schedule, and passes on the messages that its log has as scheduled', () => {
+  for (const [options, isLink] of [
+    [{ definition: { name: 'federation: news -> there' } }, true],
+    [{ definition: { name: 'shovel: s -> there:/ 0123abcd' } }, true],
+    [{ arguments: { 'x-internal-purpose': 'shovel' } }, true],
+    [{ definition: { name: 'shovel: jobs' } }, false],
+  ] as const) {
+    assert.deepEqual(new Jobs({}, options).plan('a', HOUR_MS).counts, isLink ? [1, 0] : [0, 1]);
+  }
+  const definition = { name: 'jobs' };
+  const jobs = new Jobs({}, { definition }).plan('a b', HOUR_MS);
+  definition.name = 'shovel: s -> there:/';
+  jobs.restart();
+  assert.equal(jobs.pass(100).consume().got(), 'a b');
+});
+
 test('beyond its share, a queue forgets far due times, and reads them again in time', () => {
   const shares = new NodeShares(40_000);
   const jobs = new Jobs({}, { ...SMALL, shares: { shares, largeQueues: new Set() } });

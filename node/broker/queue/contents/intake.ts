@@ -22,6 +22,7 @@ import { PendingConfirms } from '../publishes/pending-confirms.ts';
 import type { ReadyAfterCommit } from '../publishes/ready-after-commit.ts';
 import { PublishOutcome, type PublishSink } from '../queue.ts';
 import { deliveryTimeOf } from '../schedule/delivery-time.ts';
+import { isLinkQueue } from '../schedule/link-queue.ts';
 import type { QueueSettings } from '../settings/arguments.ts';
 import { canRefusePublishes } from '../settings/can-refuse.ts';
 import type { QueueTypeRules } from '../settings/type-rules.ts';
@@ -171,7 +172,9 @@ export class Intake {
   private isScheduled(message: Message): boolean {
     const dueMs = deliveryTimeOf(message);
     if (dueMs === 0 || dueMs <= this.context.clock.wallMs()) return false;
-    return !isExemptFromWork(this.queue.definition) && this.context.cluster.hasFeature('scheduled_messages');
+    const { definition } = this.queue;
+    if (isExemptFromWork(definition) || isLinkQueue(definition)) return false;
+    return this.context.cluster.hasFeature('scheduled_messages');
   }
 
   /**

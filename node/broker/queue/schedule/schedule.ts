@@ -15,6 +15,7 @@ import { MESSAGE_OVERHEAD_BYTES } from '../../../../proto/entry/message.ts';
 import { QueuedMessage, StoreState } from '../../../../proto/entry/queued-message.ts';
 import type { QueueLog, RecoveredLane } from '../../../../storage/messages/message-store.ts';
 import { ENTRY_BYTES } from '../../base/limits.ts';
+import type { ContentsOwner } from '../contents-owner.ts';
 import type { QueueContext } from '../context.ts';
 import { PositionList } from '../lanes/position-list.ts';
 import { SCHEDULED_LANE } from '../lanes/ready-lanes.ts';
@@ -24,6 +25,7 @@ import type { QueueShare } from '../queue-share.ts';
 import { deliveryTimeOf } from './delivery-time.ts';
 import { DueHeap } from './due-heap.ts';
 import { DueWrites } from './due-writes.ts';
+import { isLinkQueue } from './link-queue.ts';
 
 /** A content is fetched this long before it is due. */
 const SOON_MS = 500;
@@ -58,6 +60,8 @@ export class Schedule extends PositionList {
   private readonly contents: ScheduleOwner;
   private readonly context: QueueContext;
   private readonly reads: LaneReads;
+  /** A log of level 21 may have scheduled messages in the queue of a link. They are due at once. */
+  private readonly isOfLink: boolean;
   private readonly later = new DueHeap();
   private readonly near = new DueHeap();
   private readonly soon = new DueHeap();
@@ -75,9 +79,10 @@ export class Schedule extends PositionList {
   /** A recovered message that was due by this time may have been delivered by a former leader. */
   private repeatedUntilMs = -1;
 
-  constructor(contents: ScheduleOwner, queue: { wake(): void }, context: QueueContext) {
+  constructor(contents: ScheduleOwner, queue: ContentsOwner, context: QueueContext) {
     super();
     this.writes = new DueWrites(queue, contents.log, context);
+    this.isOfLink = isLinkQueue(queue.definition);
     this.contents = contents;
     this.context = context;
     this.reads = contents.pager.readsOf(SCHEDULED_LANE);
@@ -192,7 +197,7 @@ export class Schedule extends PositionList {
   }
 
   private index(item: QueuedMessage): void {
-    const dueMs = dueOf(item);
+    const dueMs = this.isOfLink ? 0 : dueOf(item);
     this.latestMs = Math.max(this.latestMs, dueMs);
     // Only this heap counts as the part that grows. So it is never left empty, which would start the next scan.
     const isFull = this.contents.share.stops((this.later.length * PAIR_BYTES) / ENTRY_BYTES);
