@@ -10,7 +10,8 @@
  *   catching-up  The queue answers again, and the lines pass as the window has room.
  *   down         All nodes that could lead the queue have ended.
  *
- * In every state, lines wait while there is no leader that can be used.
+ * In every state, lines wait while there is no leader that can be used. They learn of a stall as `slow` until something
+ * has failed, because a large message on a slow disk also has no answer for a while.
  *
  * Source: replication rules repeat-in-order, silent-node and stalled-queue.
  */
@@ -41,9 +42,11 @@ const LONE_BYTES_MAX = 32 * 1024 * 1024;
 export const CHECK_INTERVAL_MS = 150;
 /** Intervals without progress after which a queue is stalled. One is not enough: this node may have paused itself. */
 const IDLE_CHECKS_MAX = 2;
+/** A queue whose nodes seem healthy is only slow, until it has given no answer for this long. */
+export const SLOW_MS_MAX = 30_000;
 
 /** Why a gate lets no line pass. */
-export type Obstacle = 'awaiting-leader' | 'awaiting-room' | 'stalled' | 'down';
+export type Obstacle = 'awaiting-leader' | 'awaiting-room' | 'slow' | 'stalled' | 'down';
 
 /** A sink that keeps the publishes that the gate does not send. */
 export interface WaitingLine extends PublishSink {
@@ -61,6 +64,8 @@ export interface GateOwner extends Queue {
   readonly hasMovableWork: boolean;
   /** True if all nodes that could lead the queue have ended. */
   readonly isUnavailable: boolean;
+  /** True if the leader or another member of the in-sync set is considered dead, or has no link to this node. */
+  readonly lacksNode: boolean;
   /** True if the leader may be delivering without its mirror (rule lone-bound). */
   readonly mayBeLone: boolean;
   /** Returns the path for a publish, or null while there is no leader that can be used. */
@@ -108,6 +113,12 @@ export class PublishGate implements DeadlineItem, Flushable {
 
   get hasLines(): boolean {
     return this.lines.size > 0;
+  }
+
+  /** Null unless the state is `stalled`. */
+  get stall(): 'slow' | 'stalled' | null {
+    if (this.state !== 'stalled') return null;
+    return this.queue.lacksNode || this.idleChecks * CHECK_INTERVAL_MS >= SLOW_MS_MAX ? 'stalled' : 'slow';
   }
 
   get hasPublishes(): boolean {
@@ -299,8 +310,8 @@ export class PublishGate implements DeadlineItem, Flushable {
     else if (this.state === 'down') this.enter('stalled');
     else if (this.state === 'stalled' && hasAnswered) this.enter('catching-up');
     const { state, obstacle } = this;
-    if (state === 'down' || state === 'stalled') this.obstacle = state;
-    else this.obstacle = this.queue.publishPath(0) === null ? 'awaiting-leader' : 'awaiting-room';
+    if (state === 'down') this.obstacle = state;
+    else this.obstacle = this.stall ?? (this.queue.publishPath(0) === null ? 'awaiting-leader' : 'awaiting-room');
     if (this.obstacle !== obstacle) for (const line of this.lines.values()) line.waitAt(this);
   }
 

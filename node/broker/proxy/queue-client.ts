@@ -226,8 +226,12 @@ export class QueueClient implements LiveQueue, GateOwner, AskingQueue {
     return this.gate.publishes.bytes;
   }
 
-  get isStalled(): boolean {
-    return this.gate.state === 'stalled';
+  get stall(): PublishGate['stall'] {
+    return this.gate.stall;
+  }
+
+  get lacksNode(): boolean {
+    return this.isUnreachable || this.route.lacksLeader || this.route.lacksMember;
   }
 
   /** Unlike a body, the properties and routing keys cannot be split. They are too large only with a raised `frame_max`. */

@@ -264,8 +264,8 @@ export class PublishLine implements WaitingLine {
     if (bypass !== null) return PublishOutcome.accepted;
     if (this.isQueueFull && sender.kind === 'best-effort') return 'awaiting-room';
     if (this.isRetrying && destination.isGone) return this.afterRefusal(PublishOutcome.gone, message, token);
-    const mustHoldBack = this.share.memory.isFull && isClient(sender.kind) && queue.relaysToStalled === true;
-    if (mustHoldBack) return this.retryIn('stalled');
+    const stall = this.share.memory.isFull && isClient(sender.kind) ? queue.relayStall : null;
+    if (stall) return this.retryIn(stall);
     if (!sender.admits(this, message)) {
       this.leaveGate();
       return 'blocked';

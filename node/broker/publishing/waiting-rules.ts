@@ -16,7 +16,8 @@ import type { WaitingShare } from '../proxy/waiting-memory.ts';
  * - awaiting-turn: many queues get messages together, and take turns (wide-fanout.ts)
  * - awaiting-leader: the queue moves or opens, or its leader has no link
  * - awaiting-room: the queue answers, but it is full or has a backlog
- * - stalled: the queue does not answer
+ * - slow: the queue has not answered for a moment, but nothing has failed
+ * - stalled: the queue does not answer, and one of its nodes is silent or the wait is very long
  * - down: all nodes that could lead the queue have ended
  * - blocked: a node of the queue has an alarm, or its disk has no room for the message
  */

@@ -406,12 +406,12 @@ export interface Queue {
   readonly hasLeaderEnded?: boolean;
   /** On a node without a majority: true if consumers get nothing here, but might on other nodes. */
   readonly waitsForNodes?: boolean;
-  /** True while the queue does not answer this node's publishes (rule stalled-queue). */
-  readonly isStalled?: boolean;
+  /** Set while the queue does not answer this node's publishes (rule stalled-queue). It is `slow` if nothing has failed. */
+  readonly stall?: 'slow' | 'stalled' | null;
   /** The size of the publishes that this node has sent to the leader, and that have no answer. */
   readonly unansweredBytes?: number;
-  /** True if the queue takes every publish, and passes it on to a queue that is stalled. */
-  readonly relaysToStalled?: boolean;
+  /** If the queue takes every publish and passes it on: the `stall` of the queue that gets it. */
+  readonly relayStall?: 'slow' | 'stalled' | null;
   /** For `storeTogether`. Null or absent unless every publish so far is in this log, and a settle reaches it at once. */
   readonly localLog?: TiedLog | null;
 

@@ -75,8 +75,8 @@ export class Inlet extends UnusableQueue {
     return this.counted(found.queue.publish(envelope, this.relayTo(sink), token));
   }
 
-  get relaysToStalled(): boolean {
-    return this.found?.queue.isStalled === true;
+  get relayStall(): 'slow' | 'stalled' | null {
+    return this.found?.queue.stall ?? null;
   }
 
   hurry(): void {

@@ -73,8 +73,8 @@ export class StreamClient implements Stream, AppenderOwner, CallsOwner {
     return this.upstream.waitsForNodes === true;
   }
 
-  get relaysToStalled(): boolean {
-    return this.upstream.isStalled === true;
+  get relayStall(): 'slow' | 'stalled' | null {
+    return this.upstream.stall ?? null;
   }
 
   get settings(): QueueSettings {

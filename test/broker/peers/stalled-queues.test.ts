@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { Refusal } from '../../../node/broker/base/refusal.ts';
 import type { ClientKind } from '../../../node/broker/base/sender-kind.ts';
 import { type Publisher, PublishResult, type Route, type Waiter } from '../../../node/broker/front-end/session.ts';
-import { CHECK_INTERVAL_MS } from '../../../node/broker/proxy/publish-gate.ts';
+import { CHECK_INTERVAL_MS, SLOW_MS_MAX } from '../../../node/broker/proxy/publish-gate.ts';
 import { tableOf } from '../../support/queues/test-bench.ts';
 import { Client } from '../support/client.ts';
 import { message } from '../support/messages.ts';
@@ -297,6 +297,58 @@ test('clients that have left unnoticed stay within a quarter above the limit, an
   );
   assert.equal(two.b.notes.filter((note) => note.includes('unconfirmed messages are discarded')).length, 1);
 });
+
+/** The link is up and both nodes are healthy, but the queue's answers are late. The account is overrun. */
+async function slowScene(key: string) {
+  const parts = await scene(4 * MIB);
+  const { two } = parts;
+  two.connect();
+  await parts.declare('far-stream', { 'x-queue-type': 'stream' });
+  two.settle();
+  const pass = (ms: number): void => {
+    two.turns();
+    for (let left = ms; left > 0; left -= CHECK_INTERVAL_MS) {
+      two.b.clock.nowMs += CHECK_INTERVAL_MS;
+      two.b.broker.advance(two.b.clock.nowMs);
+      two.turns();
+    }
+  };
+  new Sender(two).burst(600, key);
+  pass(1000);
+  const senders = Array.from({ length: 200 }, () => new Sender(two));
+  for (const sender of senders) sender.burst(20, key);
+  pass(1000);
+  const publishOne = (): PublishResult => {
+    const { publisher } = new Sender(two);
+    return publisher.publish(publisher.route('', key) as Route, message('', key), 1);
+  };
+  return { ...parts, pass, publishOne };
+}
+
+test('a queue that is only slow pauses its publishers, and refuses or drops nothing', async () => {
+  const { two, pass, status } = await slowScene('far');
+  assert.ok(two.b.broker.waitingMemory.of('/').isOverrun);
+  assert.equal(new Sender(two).send(10, 'far'), 1);
+  const leaving = new Sender(two, 'unconfirmed');
+  leaving.send(1, 'far');
+  leaving.publisher.close();
+  pass(1000);
+  two.settle();
+  assert.equal(status('far').ready, 600 + 200 * 20 + 2);
+  assert.deepEqual([two.b.notes, two.b.broker.waitingMemory.usedBytes], [[], 0]);
+});
+
+for (const key of ['far', 'far-stream']) {
+  for (const cause of ['loses its link', 'gives no answer for very long'] as const) {
+    test(`the slow queue ${key} refuses surplus messages only when it ${cause}`, async () => {
+      const { two, pass, publishOne } = await slowScene(key);
+      assert.equal(publishOne(), PublishResult.pending);
+      if (cause === 'loses its link') two.cut();
+      pass(cause === 'loses its link' ? CHECK_INTERVAL_MS : SLOW_MS_MAX);
+      assert.equal(publishOne(), PublishResult.rejected);
+    });
+  }
+}
 
 test('connected clients without confirms lose nothing for a silent queue, however many they are', async () => {
   const { two, wait, bringBack, status } = await scene(4 * MIB);
