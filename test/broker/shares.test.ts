@@ -25,6 +25,15 @@ test('the queues of a vhost share its part, so their number takes nothing from o
   assert.equal(fill(new Share(node.ofVhost('other'))), 350);
 });
 
+test('however many holders cannot use their room, they leave a sixteenth to the others', () => {
+  const node = new Share(null, 6400);
+  for (let i = 0; i < 1000; i++) {
+    const share = new Share(node);
+    while (share.bytes < 20 && node.roomOf(share.bytes, false) > 0) share.add(1);
+  }
+  assert.deepEqual([node.roomBytes, fill(new Share(node))], [400, 200]);
+});
+
 test('the holders together stay within the limit, in whatever order they grow and shrink', async () => {
   const step = fc.record({ index: fc.nat(8), part: fc.double({ min: -1, max: 1, noNaN: true }) });
   await fc.assert(

@@ -59,12 +59,14 @@ import {
   SettleOutcome,
   type SubscribeRequest,
 } from './queue.ts';
-import { SHORT_RETRY_MS } from './queue-share.ts';
 import { ReleasedMessages } from './requeue/released-messages.ts';
 import { isRejectRetried } from './requeue/retry-rules.ts';
 import { type EffectivePolicy, effectiveSettings, type QueueSettings } from './settings/arguments.ts';
 import { canRefusePublishes } from './settings/can-refuse.ts';
 import type { QueueTypeRules } from './settings/type-rules.ts';
+
+/** The retries that have to stay in their lanes have no deadline, so their due times are checked at this interval. */
+const OVERFULL_CHECK_MS = 1000;
 
 export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, TimedQueue, GetQueue, QueueParts {
   readonly id: number;
@@ -196,6 +198,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     this.timers.stop();
     this.browser?.end();
     this.dispatcher.large?.forget();
+    this.dispatcher.shareWait?.leave();
     this.waiters.endAll('gone');
     this.contents.remove();
     this.unsettled.clear();
@@ -255,6 +258,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     this.state = 'retired';
     for (const consumer of [...this.scheduler.all()]) {
       this.scheduler.remove(consumer.request.holder);
+      this.dispatcher.shareWait?.stopped.delete(consumer);
       consumer.sink.onCancelled(consumer.request.holder, 'failover');
     }
     const end = (): void => {
@@ -275,6 +279,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     this.timers.stop();
     this.browser?.end();
     this.dispatcher.large?.forget();
+    this.dispatcher.shareWait?.leave();
     this.waiters.stopLeading();
     this.contents.stopLeading();
     this.unsettled.clear();
@@ -337,7 +342,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     if (consumer !== null) {
       this.unsettled.endSubscription(holder);
       this.boundPlanner?.onUse(this.context.clock.monotonicMs());
-      this.afterConsumer();
+      this.afterConsumer(consumer);
     }
     this.lifetime.whenSettled(sink, () => sink.onQueueReply(this, token, { type: 'cancelled' }));
   }
@@ -396,6 +401,8 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     if (!this.isDirty) this.wake();
     const consumer = held.consumer;
     if (consumer !== null) {
+      if (outcome === SettleOutcome.accept) consumer.onAccepted(this.contents.timeMs);
+      this.dispatcher.shareWait?.resume(consumer);
       if (!consumer.isFree) this.scheduler.update(consumer);
     } else if (held.sink !== null && held.items.size === 0) {
       this.unsettled.close(held); // its subscription has ended
@@ -439,7 +446,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
       this.released.add(this.unsettled.end(held), consumer?.request ?? null, cause, counted);
       this.returnSome(RETURNS_PER_TURN_MAX);
     }
-    if (consumer !== null) this.afterConsumer();
+    if (consumer !== null) this.afterConsumer(consumer);
   }
 
   /** Requeues up to `countMax` messages of released holders at their original positions. */
@@ -459,7 +466,9 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     const counted = this.dispatcher.countedReturnsOf(held, 'revoked');
     this.released.add(this.unsettled.takeAll(held), held.consumer?.request ?? null, 'revoked', counted);
     this.returnSome(RETURNS_PER_TURN_MAX);
-    if (held.consumer !== null) this.scheduler.update(held.consumer);
+    if (held.consumer === null) return;
+    this.dispatcher.shareWait?.resume(held.consumer);
+    this.scheduler.update(held.consumer);
   }
 
   // Turn and time
@@ -491,8 +500,8 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     const isFree = this.scheduler.isAnyFree;
     contents.traffic.balance(nowMs, this.demand(isFree));
     contents.reportShare();
-    if (contents.share.wasShort) this.timers.wakeAt(nowMs + SHORT_RETRY_MS);
-    contents.share.wasShort = false;
+    this.dispatcher.reviewShare();
+    if (contents.delayed?.isOverfull === true) this.timers.wakeAt(nowMs + OVERFULL_CHECK_MS);
     this.capacity.sample(nowMs, isFree);
     this.lastActiveMs = nowMs;
     this.timers.setDeadline(nowMs, contents.timeMs);
@@ -651,7 +660,8 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
   }
 
   /** Called when a consumer has ended. Deletes an auto-delete queue after its last consumer. */
-  private afterConsumer(): void {
+  private afterConsumer(consumer: QueueConsumer): void {
+    this.dispatcher.shareWait?.stopped.delete(consumer);
     this.touch();
     if (this.definition.isAutoDelete && this.scheduler.count === 0) this.lifetime.endUnused();
   }

@@ -2,19 +2,24 @@
  * The share of a queue in the memory that cannot be read again: the objects of its deliveries, delayed and returned
  * messages, and its groups. Each of these parts asks before it grows, and the queue reports their sum once in a turn.
  *
- * A refused queue asks again in its next turn, and at the latest after `SHORT_RETRY_MS`.
+ * The entries that every queue may have are not charged. They are outside the account's limit in any case, and would let
+ * many small queues take the room of all others. A refused queue waits in line (delivery/share-wait.ts).
  */
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
+import { queueText } from '../../../proto/base/text/resource-text.ts';
 import { ENTRY_BYTES, type Limits } from '../base/limits.ts';
 import { type NodeShares, RESERVE_SHARE, Share } from '../base/shares.ts';
 
-export const SHORT_RETRY_MS = 1000;
+/** The search for the largest queue ends after this many, because each of them may ask. */
+const SEARCHED_MAX = 1000;
 
-/** Why a queue is at the limit of its delayed messages or groups. */
+/** Who holds the room for which a queue waits. With neither a culprit nor a crowd, the queue has most of it itself. */
 export type AsideLimit = {
   /** The queue with the largest share, if that is another one. The name is null if it is in another vhost. */
   readonly culprit: { readonly name: string | null; readonly count: number } | null;
+  /** All holders of the node. Absent if one queue has half of their memory. */
+  readonly crowd?: { readonly queueCount: number; readonly queueBytes: number; readonly connectionBytes: number };
 };
 
 export interface ShareContext {
@@ -26,8 +31,12 @@ export interface ShareContext {
 
 export class QueueShare extends Share {
   readonly definition: Pick<QueueDefinition, 'vhost' | 'name'>;
-  /** True if a part was refused. The queue resets it. */
-  wasShort = false;
+  /** The entries of the smallest part that `allows` has refused, or Infinity. The queue resets it. */
+  refusedCount = Number.POSITIVE_INFINITY;
+  /** Unlike `bytes`, it includes the entries that are not charged. */
+  heldBytes = 0;
+  /** Infinity for an internal queue, which is not in the account. */
+  private readonly ownBytes: number;
   private readonly context: ShareContext;
 
   /** The user of an internal queue has its own limits, and may need all messages at once. */
@@ -35,25 +44,33 @@ export class QueueShare extends Share {
     super(isInternalQueue(definition) ? null : context.shares.ofVhost(definition.vhost));
     this.definition = definition;
     this.context = context;
+    this.ownBytes = isInternalQueue(definition) ? Number.POSITIVE_INFINITY : context.limits.ownAsideMax * ENTRY_BYTES;
   }
 
-  set(bytes: number): void {
+  set(heldBytes: number): void {
+    this.heldBytes = heldBytes;
+    const bytes = heldBytes > this.ownBytes ? heldBytes - this.ownBytes : 0;
     if (bytes === this.bytes) return;
-    const largeBytes = this.context.limits.ownAsideMax * ENTRY_BYTES;
-    if (bytes < largeBytes && this.bytes >= largeBytes) this.context.largeQueues.delete(this);
-    else if (bytes >= largeBytes && this.bytes < largeBytes) this.context.largeQueues.add(this);
+    if (bytes === 0) this.context.largeQueues.delete(this);
+    else if (this.bytes === 0) this.context.largeQueues.add(this);
+    this.context.shares.queueBytes += bytes - this.bytes;
     this.add(bytes - this.bytes);
   }
 
   /** Counts a new entry at once, so that the same turn sees it. Hot path. */
   onEntry(): void {
-    this.set(this.bytes + ENTRY_BYTES);
+    this.set(this.heldBytes + ENTRY_BYTES);
   }
 
   /** Returns whether a part with this many entries may grow. Hot path. */
+  hasRoomFor(count: number, isProven = true): boolean {
+    return this.roomOf(count * ENTRY_BYTES, isProven) > 0;
+  }
+
+  /** The same. After false, the queue is woken when the part has room. */
   allows(count: number): boolean {
-    if (this.roomOf(count * ENTRY_BYTES) > 0) return true;
-    this.wasShort = true;
+    if (this.hasRoomFor(count)) return true;
+    this.refusedCount = Math.min(this.refusedCount, count);
     return false;
   }
 
@@ -67,7 +84,7 @@ export class QueueShare extends Share {
    * @param bytes the memory of the part, if `count` understates it
    */
   stops(count: number, bytes = count * ENTRY_BYTES): boolean {
-    const reserveBytes = ((this.bytes - bytes) * RESERVE_SHARE) / (1 - RESERVE_SHARE);
+    const reserveBytes = ((this.heldBytes - bytes) * RESERVE_SHARE) / (1 - RESERVE_SHARE);
     const isSmall = this.isNearlyEmpty(Math.min(count, (bytes - reserveBytes) / ENTRY_BYTES));
     return !isSmall && !this.allows(count);
   }
@@ -78,17 +95,30 @@ export class QueueShare extends Share {
   }
 
   /** The queue that has taken the room. Null if this one is the largest itself. Cold path. */
-  get culprit(): QueueShare | null {
+  private get culprit(): QueueShare | null {
     let largest: QueueShare = this;
-    for (const other of this.context.largeQueues) if (other.bytes > largest.bytes) largest = other;
+    const others = this.context.largeQueues.values().take(SEARCHED_MAX);
+    for (const other of others) if (other.bytes > largest.bytes) largest = other;
     return largest === this ? null : largest;
+  }
+
+  /** Names the holders of the room for the log, which may name other vhosts. Null if this queue has most of it. */
+  get othersText(): string | null {
+    const { crowd } = this.limitStatus();
+    const { culprit } = this;
+    if (crowd === undefined) return culprit && queueText(culprit.definition);
+    const largest = culprit === null ? '' : `, the largest being ${queueText(culprit.definition)}`;
+    return `connections with ${crowd.connectionBytes} bytes and ${crowd.queueCount} queues${largest}`;
   }
 
   limitStatus(): AsideLimit {
     const { culprit } = this;
-    if (culprit === null) return { culprit };
+    const { bytes, queueBytes } = this.context.shares;
+    const holders = { queueCount: this.context.largeQueues.size, queueBytes, connectionBytes: bytes - queueBytes };
+    const crowd = 2 * (culprit ?? this).bytes < bytes && { crowd: holders };
+    if (culprit === null) return { culprit, ...crowd };
     const { name, vhost } = culprit.definition;
-    const count = Math.round(culprit.bytes / ENTRY_BYTES);
-    return { culprit: { name: vhost === this.definition.vhost ? name : null, count } };
+    const count = Math.round(culprit.heldBytes / ENTRY_BYTES);
+    return { culprit: { name: vhost === this.definition.vhost ? name : null, count }, ...crowd };
   }
 }

@@ -321,6 +321,14 @@ export type WorkStatus = {
   /** What stops or slows the deliveries of the whole queue. */
   readonly heldBy: 'paused' | 'rate' | 'max-unacked' | 'set-aside' | 'regrouping' | 'crashes' | null;
   readonly asideLimit?: AsideLimit;
+  /** Only while consumers get less than their prefetch or credit, because the account has no room. */
+  readonly consumerShare?: AsideLimit & StoppedConsumers;
+};
+
+export type StoppedConsumers = {
+  readonly consumerCount: number;
+  /** The one that has waited longest. */
+  readonly first: { readonly tag: string; readonly connection: string; readonly unsettled: number };
 };
 
 /** The group with the most messages that wait for a slot. */
@@ -362,7 +370,7 @@ export interface ConsumerStatus {
   readonly isExclusive: boolean;
   readonly isActive: boolean;
   readonly priority: number;
-  /** That of the request, or a lower limit of the broker while that stops the consumer. */
+  /** That of the request, or the implicit one of the queue's type while that stops the consumer. */
   readonly prefetch: number;
   /** The remaining credit; null if the client does not use credit. */
   readonly credit: number | null;

@@ -4,7 +4,6 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { ENTRY_BYTES } from '../../../node/broker/base/limits.ts';
 import { SettleOutcome } from '../../../node/broker/queue/queue.ts';
-import { SHORT_RETRY_MS } from '../../../node/broker/queue/queue-share.ts';
 import { LINK_BUSY_BYTES, SHARED_BYTES_MAX, WINDOW_BYTES_MIN } from '../../../node/broker/serving/delivery-window.ts';
 import { limitsAt } from '../../support/limits.ts';
 import { tableOf } from '../../support/queues/test-bench.ts';
@@ -75,10 +74,10 @@ describe('unacknowledged deliveries', () => {
     for (const name of ['a', 'b', 'c']) await fill(two, name, name === 'a' ? 4000 : 1000);
     const consumers = ['a', 'a', 'b', 'c'].map((name) => consume(two, name));
     const counts = () => consumers.map(({ got }) => got());
-    assert.deepEqual(counts(), [3430, 245, 353, 198]);
-    assert.equal(new Client(two.a).queue('b').consumers()[0]?.prefetch, 353);
+    assert.deepEqual(counts(), [3530, 123, 422, 243]);
+    assert.equal(new Client(two.a).queue('b').consumers()[0]?.prefetch, 0);
     consumers[3]!.ack(100);
-    assert.deepEqual(counts(), [3430, 245, 353, 298]);
+    assert.deepEqual(counts(), [3530, 123, 422, 343]);
   });
 
   for (const ending of ['acknowledges', 'leaves', 'loses its queue'] as const) {
@@ -87,18 +86,17 @@ describe('unacknowledged deliveries', () => {
       await fill(two, 'a', 3000);
       await fill(two, 'b', 1500);
       const [greedy, limited] = [consume(two, 'a'), consume(two, 'b')];
-      assert.equal(limited.got(), 805);
+      assert.equal(limited.got(), 993);
       if (ending === 'acknowledges') greedy.ack(3000);
       else if (ending === 'leaves') greedy.queue.release(greedy.holder);
       else two.apply({ type: 'delete-queue', vhost: '/', name: 'a', id: greedy.queue.id });
       two.settle();
-      two.pass(SHORT_RETRY_MS);
       assert.equal(limited.got(), 1500);
     });
   }
 
-  test("basic.get is refused at the node's limit, beyond what every queue may have", async () => {
-    const two = cluster(2);
+  test('basic.get is refused for a client that has filled the account, beyond what every queue may have', async () => {
+    const two = cluster(0);
     await fill(two, 'q', 105);
     const client = new Client(two.b);
     for (let i = 0; i < 102; i++) client.queue().get(1, i === 101, client, 0);

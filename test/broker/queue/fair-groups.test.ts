@@ -310,7 +310,11 @@ test('with random traffic and little memory, no group starves or exceeds its rat
     const left = [...groups.values()].flatMap(({ waiting }) => waiting);
     const { groups: own, share } = (scene.queue as LocalQueue).contents;
     const { byHash } = own!.table;
-    assert.deepEqual([left, scene.queue.status().memoryBytes, byHash.size, share.bytes], [[], 0, 0, 0], `seed ${seed}`);
+    assert.deepEqual(
+      [left, scene.queue.status().memoryBytes, byHash.size, share.heldBytes],
+      [[], 0, 0, 0],
+      `seed ${seed}`,
+    );
   }
 });
 

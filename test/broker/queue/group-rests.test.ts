@@ -55,7 +55,7 @@ test('a group under another key does not rest, even if its value is the same', (
 test('a resting group without messages is no object, counts in the share, and leaves nothing after its interval', () => {
   const scene = new Scene(HOURLY).consume(AUTO);
   const { groups, share } = contentsOf(scene);
-  const cost = () => [groups!.table.byHash.size + groups!.rate.resting.length, share.bytes, rowCount(scene)];
+  const cost = () => [groups!.table.byHash.size + groups!.rate.resting.length, share.heldBytes, rowCount(scene)];
   after(scene, 0, jobs(200));
   after(scene, HOUR_MS / 2, jobs(100, 200));
   assert.deepEqual(cost(), [0, 300 * REST_BYTES, 300]);

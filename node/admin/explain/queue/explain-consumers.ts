@@ -245,6 +245,7 @@ function delivering({ numbers }: QueueState, active: readonly ConsumerState[]): 
   const free = active.filter(canTake);
   if (free.length === 0 || numbers === null || numbers.slowReaders?.length) return null;
   if (isAllHeld(numbers)) return null; // `explainWork` gives the reason
+  if (numbers.work?.consumerShare !== undefined && deliverableOf(numbers) > 0) return null; // the same
   const text = `${count(free.length, 'consumer')} can take messages; ${numbers.ready} ${numbers.ready === 1 ? 'is' : 'are'} ready.`;
   return note('delivering', text);
 }

@@ -5,15 +5,29 @@
 
 import { count, duration } from '../../../base/words.ts';
 import type { WorkStatus } from '../../../broker/queue/queue.ts';
+import type { AsideLimit } from '../../../broker/queue/queue-share.ts';
 import { deliverableOf, SLOW_MS, shortestStallMs } from '../../objects/queue-condition.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 import { closeConnection, resume } from '../fixes.ts';
 import { originOf, type QueueState } from './queue-state.ts';
 
+const ACCOUNT = "the node's memory for deliveries, delayed messages and groups";
+
 export function explainWork(queue: QueueState): (Finding | null)[] {
-  return [paused, setAside, regrouping, crashes, maxUnacked, rate, groups, groupRate, pausedGroups, turns, retries].map(
-    (rule) => rule(queue),
-  );
+  return [
+    paused,
+    setAside,
+    consumerShare,
+    regrouping,
+    crashes,
+    maxUnacked,
+    rate,
+    groups,
+    groupRate,
+    pausedGroups,
+    turns,
+    retries,
+  ].map((rule) => rule(queue));
 }
 
 /** Returns the beginning of an advice: what makes the queue shorter. */
@@ -49,19 +63,52 @@ function setAside({ numbers }: QueueState): Finding | null {
   const [delayed, blocked] = [retriesOf(work), work.blocked];
   const evidence = [`${delayed} delayed, ${blocked} blocked`];
   const stop = 'No further message gets its first delivery';
-  const culprit = work.asideLimit?.culprit;
-  if (culprit) {
-    const other = culprit.name === null ? 'a queue of another vhost' : `queue '${culprit.name}'`;
-    const text = `${stop}: ${other} has filled the node's memory for deliveries, delayed messages and groups, and this queue has used its share.`;
-    const advice =
-      culprit.name === null ? "The log of this queue's node names the other queue." : 'Use explain for that queue.';
-    return warning('set-aside-share', text, [...evidence, `${culprit.count} in the other queue`], advice);
-  }
+  const others = work.asideLimit && otherHolders(work.asideLimit);
+  if (others)
+    return warning('set-aside-share', `${stop}: ${others.text}`, [...evidence, ...others.evidence], others.advice);
   const text = `${stop}: this queue has reached the limit of delayed messages or groups. Other queues of its node may have only a small share left.`;
   const cause =
     delayed >= blocked ? 'Find out why the messages fail.' : 'Speed up its groups, or choose a key with fewer values.';
   const advice = `${cause} Deliveries continue when these messages leave; more consumers do not help.`;
   return warning('set-aside-limit', text, evidence, advice);
+}
+
+function consumerShare({ numbers }: QueueState): Finding | null {
+  const share = numbers?.work?.consumerShare;
+  if (share === undefined || deliverableOf(numbers) === 0) return null;
+  const { consumerCount, first } = share;
+  const others = otherHolders(share);
+  const stop = `${count(consumerCount, 'consumer')} ${consumerCount === 1 ? 'gets' : 'get'} no further message without acknowledging one`;
+  const text = `${stop}: ${others?.text ?? `this queue has filled its share of ${ACCOUNT}.`}`;
+  const evidence = [`consumer '${first.tag}' of connection ${first.connection}: ${first.unsettled} unacknowledged`];
+  const advice = `${others?.advice ?? 'Check why its messages are not acknowledged.'} A higher prefetch does not help.`;
+  return warning('consumer-share', text, [...evidence, ...(others?.evidence ?? [])], advice);
+}
+
+/** Says who holds the room that a queue lacks. Returns null if the queue has most of it itself. */
+function otherHolders({ culprit, crowd }: AsideLimit): { text: string; evidence: string[]; advice: string } | null {
+  const other = culprit?.name == null ? 'a queue of another vhost' : `queue '${culprit.name}'`;
+  const filled = `filled ${ACCOUNT}, and this queue has used its share.`;
+  if (crowd !== undefined) {
+    const queues = count(crowd.queueCount, 'queue');
+    const evidence = [
+      `${crowd.queueBytes} bytes in ${queues}, ${crowd.connectionBytes} in connections`,
+      ...(culprit === null ? [] : [`the largest is ${other}, with ${culprit.count}`]),
+    ];
+    if (crowd.connectionBytes > crowd.queueBytes) {
+      const advice = 'Look for open transactions, unread direct replies, and publishers that wait for a queue.';
+      return { text: `connections have ${filled}`, evidence, advice };
+    }
+    const advice =
+      'Find them with list_queues name messages_unacknowledged messages_delayed, and check their consumers. Or give the node more memory.';
+    return { text: `${queues} have ${filled}`, evidence, advice };
+  }
+  if (culprit === null) return null;
+  const advice =
+    culprit.name === null
+      ? 'An operator finds it with list_queues in the other vhosts.'
+      : 'Use explain for that queue.';
+  return { text: `${other} has ${filled}`, evidence: [`${culprit.count} in the other queue`], advice };
 }
 
 function regrouping({ numbers }: QueueState): Finding | null {

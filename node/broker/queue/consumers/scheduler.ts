@@ -26,8 +26,12 @@ export class QueueConsumer {
   previous: QueueConsumer | null = null;
   /** The limit of unsettled deliveries that follows from the request and the type of the queue. */
   prefetchMax: number;
-  /** Lower than `prefetchMax` while the share of the queue limits this consumer. */
+  /** Lower than `prefetchMax` while the broker has stopped this consumer. */
   unsettledMax: number;
+  /** The most deliveries that it has acknowledged at once. */
+  private largestBatchCount = 0;
+  private batchCount = 0;
+  private batchAtMs = 0;
   /** The remaining credit; null if the consumer does not use credit. */
   credit: number | null;
   /** When the consumer subscribed or last could take a message (monotonic clock). Valid while it cannot. */
@@ -56,6 +60,18 @@ export class QueueConsumer {
     if (this.request.prefetch !== 0 || implicitPrefetch === 0) return;
     this.prefetchMax = implicitPrefetch;
     this.unsettledMax = Math.min(this.unsettledMax, implicitPrefetch);
+  }
+
+  /** Counts an acknowledgement. Hot path. @param timeMs the time of this turn */
+  onAccepted(timeMs: number): void {
+    this.batchCount = timeMs === this.batchAtMs ? this.batchCount + 1 : 1;
+    this.batchAtMs = timeMs;
+    if (this.batchCount > this.largestBatchCount) this.largestBatchCount = this.batchCount;
+  }
+
+  /** True if it has shown that it can use a further delivery. The factor lets its batches grow. */
+  get isProven(): boolean {
+    return this.unsettledCount < 2 * this.largestBatchCount;
   }
 
   get canTake(): boolean {

@@ -8,8 +8,10 @@
 import { isInternalQueue } from '../../../../cluster/metadata/internal-queue.ts';
 import { invariant, isChecking } from '../../../../proto/base/invariant.ts';
 import { type QueuedMessage, StoreState } from '../../../../proto/entry/queued-message.ts';
+import { ENTRY_BYTES } from '../../base/limits.ts';
 import { LARGE_BYTES } from '../../base/loans.ts';
 import { Refusal } from '../../base/refusal.ts';
+import { RESERVE_SHARE } from '../../base/shares.ts';
 import type { QueueCounters } from '../../meters/queue-counters.ts';
 import type { QueueConsumer, Scheduler } from '../consumers/scheduler.ts';
 import type { Holder, Unsettled } from '../consumers/unsettled.ts';
@@ -19,15 +21,17 @@ import type { QueueContext } from '../context.ts';
 import type { QueueTimers } from '../lifecycle/timers.ts';
 import { isUncommitted } from '../publishes/ready-after-commit.ts';
 import type { HolderId, Queue, QueueReplySink, ReleaseCause } from '../queue.ts';
-import { SHORT_RETRY_MS } from '../queue-share.ts';
 import type { CountedReturns, ReleasedMessages } from '../requeue/released-messages.ts';
 import { hasRetriesOrGroups } from '../settings/work-settings.ts';
 import { CrashSuspects } from './crash-suspects.ts';
 import { LargeDeliveries } from './large-deliveries.ts';
+import { ShareWait } from './share-wait.ts';
 import { DeliveryThrottle } from './throttle.ts';
 
 /** Maximum number of deliveries in one dispatch. The rest follows in the next turn. */
 const DELIVERIES_PER_TURN_MAX = 4096;
+/** The pause after which a consumer asks again for a large message. */
+const LARGE_RETRY_MS = 1000;
 
 export interface DispatchedQueue extends Queue {
   readonly contents: Contents;
@@ -50,13 +54,15 @@ export class Dispatcher {
   private readonly context: QueueContext;
   /** Null unless the queue is paused, or limits its rate or its unsettled messages. */
   throttle: DeliveryThrottle | null = null;
+  /** Null until the account refuses a part of this queue. */
+  shareWait: ShareWait | null = null;
   /** Null until a worker crashes. */
   crashSuspects: CrashSuspects | null = null;
   /** Null until the next message is a large one. */
   large: LargeDeliveries | null = null;
   /** The consumer for which a message is being taken. Null for basic.get. */
   private taker: QueueConsumer | null = null;
-  /** The time at which the consumers that the share has stopped may try again. 0 if there are none. */
+  /** The time at which the consumers that were refused a large message may try again. 0 if there are none. */
   private limitedUntilMs = 0;
   private isDispatching = false;
   private handOverMs = 0; // time of this dispatch; an integer, so storing it allocates nothing
@@ -115,7 +121,9 @@ export class Dispatcher {
     if (this.queue.released.isRequeuing || boundPlanner?.mayDeliver === false) return false;
     if (this.contents.waitingCount > 0) boundPlanner?.onUse(this.context.clock.monotonicMs());
     const heldCount = this.unsettled.holder(holder)?.items.size ?? 0;
-    if (!isAutoAck && !this.mayHold(heldCount)) {
+    const isShort = !isAutoAck && !this.mayHold(heldCount, true);
+    // A client that has filled the account itself must not take its queue for empty. Any other one is only slowed down.
+    if (isShort && heldCount * ENTRY_BYTES > RESERVE_SHARE * this.context.limits.sharedBytesMax) {
       const text = `${heldCount} deliveries are not acknowledged, and the queue's node has no memory for more`;
       sink.onQueueReply(this.queue, token, { type: 'refused', refusal: new Refusal('precondition-failed', text) });
       return true;
@@ -123,7 +131,7 @@ export class Dispatcher {
     this.dispatchAndExpire();
     const crashSuspects = isAutoAck ? null : this.crashSuspects;
     crashSuspects?.advance();
-    const isOpen = this.isOpenFor(isAutoAck) && crashSuspects?.admits(holder) !== false;
+    const isOpen = !isShort && this.isOpenFor(isAutoAck) && crashSuspects?.admits(holder) !== false;
     const item = isOpen ? this.take(null, crashSuspects) : null;
     if (item === null) {
       if (isOpen && this.contents.eviction.expectsReady) return false;
@@ -238,8 +246,8 @@ export class Dispatcher {
       if (contents.lanes.count === 0 || contents.groups?.hasNext === false) break;
       const consumer = throttle === null ? scheduler.peek() : this.admitted(throttle);
       if (consumer === null) break;
-      if (!this.mayHold(consumer.unsettledCount)) {
-        this.limit(consumer);
+      if (!this.mayHoldMore(consumer)) {
+        this.openShareWait().stop(consumer);
         continue;
       }
       if (crashSuspects?.admits(consumer.request.description.connectionName) === false) {
@@ -273,18 +281,32 @@ export class Dispatcher {
   }
 
   /** Returns whether a holder with this many deliveries may get another one. A returned message has its object already. */
-  private mayHold(heldCount: number): boolean {
+  private mayHold(heldCount: number, isProven: boolean): boolean {
     const { share, lanes } = this.contents;
     const { count } = this.unsettled;
-    if (heldCount === 0 || share.isNearlyEmpty(count) || share.allows(heldCount)) return true;
+    if (heldCount === 0 || share.isNearlyEmpty(count) || share.hasRoomFor(heldCount, isProven)) return true;
     return share.isNearlyEmpty(count - lanes.unloadedCount);
+  }
+
+  private mayHoldMore(consumer: QueueConsumer): boolean {
+    return this.mayHold(consumer.unsettledCount, consumer.isProven);
+  }
+
+  private openShareWait(): ShareWait {
+    this.shareWait ??= new ShareWait(this.queue, this.context, (consumer) => this.mayHoldMore(consumer));
+    return this.shareWait;
+  }
+
+  /** Joins or leaves the line for the account. Call it at the end of a turn. */
+  reviewShare(): void {
+    if (this.shareWait !== null || this.contents.share.refusedCount !== Infinity) this.openShareWait().endTurn();
   }
 
   /** The consumer goes on with as many deliveries as it has. */
   private limit(consumer: QueueConsumer): void {
     consumer.unsettledMax = consumer.unsettledCount;
     this.scheduler.update(consumer);
-    this.limitedUntilMs ||= Math.ceil(this.context.clock.monotonicMs()) + SHORT_RETRY_MS;
+    this.limitedUntilMs ||= Math.ceil(this.context.clock.monotonicMs()) + LARGE_RETRY_MS;
     this.timers.wakeAt(this.limitedUntilMs);
   }
 

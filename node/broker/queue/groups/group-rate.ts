@@ -113,7 +113,7 @@ export class GroupRate {
         if (hasRoom && rests.count <= context.limits.restsMax) break;
         context.meters.forgottenRestCount++;
       }
-      share.set(share.bytes - REST_BYTES);
+      share.set(share.heldBytes - REST_BYTES);
     }
     return rests.store(this.isStored ? ROWS_PER_TURN_MAX : 0);
   }

@@ -68,17 +68,19 @@ export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number
 }
 
 function workOf(
-  { contents, unsettled, dispatcher: { throttle, crashSuspects } }: QueueParts,
+  { contents, unsettled, dispatcher: { throttle, crashSuspects, shareWait } }: QueueParts,
   messageTimeMs: number,
   wallMs: number,
 ): WorkStatus | null {
   const toUnixMs = wallMs - messageTimeMs;
   const { settings, share, delayed, schedule, groups, eviction } = contents;
-  if ((settings.retry ?? delayed ?? schedule ?? groups ?? throttle) === null) return null;
+  const stopped = shareWait?.status ?? null;
+  if ((settings.retry ?? delayed ?? schedule ?? groups ?? throttle ?? stopped) === null) return null;
   const heldBy = groups?.isRegrouping === true ? 'regrouping' : eviction.isStoppedBySetAside ? 'set-aside' : null;
   const ofGroups = groups && groupStatus(groups, unsettled);
   const hasReady = contents.lanes.count > (ofGroups?.blocked ?? 0);
-  const asideLimit = delayed?.isFull === true || groups?.backlog.sorter.isAtLimit === true ? share.limitStatus() : null;
+  const isShort = delayed?.isFull === true || groups?.backlog.sorter.isAtLimit === true;
+  const asideLimit = isShort && (delayed?.hasRowsFor() === false ? { culprit: null } : share.limitStatus());
   const room = heldBy !== null ? 0 : (throttle?.room ?? Number.POSITIVE_INFINITY);
   const span = delayed?.span ?? null;
   const firstMs = Math.min((span?.firstMs ?? Infinity) + toUnixMs, schedule?.firstMs ?? Infinity);
@@ -94,6 +96,7 @@ function workOf(
     ...(groups && { smallGroupWaitMs: groups.backlog.smallWaits.at(messageTimeMs) }),
     queued: Math.max(ofGroups?.queued ?? 0, contents.lanes.count - room),
     ...(asideLimit && { asideLimit }),
+    ...(stopped && { consumerShare: { ...stopped, ...share.limitStatus() } }),
     heldBy: throttle?.heldBy(hasReady) ?? heldBy ?? (hasReady && crashSuspects?.isHolding === true ? 'crashes' : null),
   };
 }
@@ -154,7 +157,7 @@ export function consumersOf(queue: QueueParts, nowMs: number, messageTimeMs: num
       isExclusive,
       isActive: queue.scheduler.isActive(consumer),
       priority,
-      prefetch: consumer.unsettledCount >= consumer.unsettledMax ? consumer.unsettledMax : prefetch,
+      prefetch: consumer.unsettledCount >= consumer.prefetchMax ? consumer.prefetchMax : prefetch,
       credit,
       noCreditMs: credit === 0 ? sinceRoomMs : null,
       // Under a global prefetch, a consumer gets no credit until a message waits for it.

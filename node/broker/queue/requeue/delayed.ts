@@ -9,7 +9,6 @@
  * All times are `MessageTime`. Source: the delayed retry of quorum queues in RabbitMQ 4.3.
  */
 import { Heap } from '../../../../proto/base/collections/heap.ts';
-import { resourceText } from '../../../../proto/base/text/resource-text.ts';
 import { MESSAGE_OVERHEAD_BYTES } from '../../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
 import type { QueueLog } from '../../../../storage/messages/message-store.ts';
@@ -191,8 +190,8 @@ export class Delayed extends PagedList {
     if (this.count * 2 < this.warnedCount) this.warnedCount = 0;
     if (this.warnedCount > 0 || !this.isFull) return;
     this.warnedCount = this.count;
-    const other = this.hasRowsFor() ? this.contents.share.culprit?.definition : undefined;
-    const cause = other ? `is its share beside ${resourceText('queue', other.name, other.vhost)}` : 'is the limit';
+    const others = this.hasRowsFor() ? this.contents.share.othersText : null;
+    const cause = others === null ? 'is the limit' : `is its share beside ${others}`;
     const text = `has ${this.count} delayed messages, which ${cause}`;
     this.context.owner.note(this.queue, `${text}; new messages are not delivered until there are fewer`);
   }
