@@ -73,6 +73,7 @@ const LABELS: Readonly<Record<Severity, Readonly<Record<string, string>>>> = {
   },
   warning: {
     'consumer-paused': 'Slow',
+    'consumer-share': 'Slow',
     'consumer-timeout': 'Near timeout',
     'credit-withheld': 'Throttled',
     'dead-letters-held': 'Dead letters',
