@@ -13,7 +13,6 @@ import {
   type ReleaseCause,
   SettleOutcome,
 } from '../../../node/broker/queue/queue.ts';
-import { SHORT_RETRY_MS } from '../../../node/broker/queue/queue-share.ts';
 import { SeededRandom } from '../../../proto/base/random/seeded-random.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { type BenchOptions, bodyOf, type MessageOptions, TestBench } from '../../support/queues/test-bench.ts';
@@ -327,7 +326,7 @@ test('at the limit of a queue, first deliveries stop with one warning, while ret
 });
 
 test('at the limit of a node, a queue continues when another one has expired', () => {
-  const node = nodeFor(4, 1);
+  const node = nodeFor(2, 1);
   const expiring = new Scene({ ...node, policy: { ...HOURLY, expires: 1000 } }, [...'abc']);
   expiring.nack(3);
   const scene = new Scene({ ...node, policy: HOURLY }, [...'abc']);
@@ -338,7 +337,7 @@ test('at the limit of a node, a queue continues when another one has expired', (
   expiring.pass(1000);
   assert.equal(expiring.owner.requests[0]?.reason, 'expired');
   expiring.queue.onDeleted();
-  scene.pass(SHORT_RETRY_MS);
+  for (const bench of [expiring, scene]) bench.settle();
   assert.deepEqual(consumer.bodies, [...'bc']);
 });
 
@@ -351,13 +350,13 @@ test('stuck queues leave a share to the others, the sum stays bounded, and the l
   };
   const scenes = [fill('stuck'), fill('near'), fill('far', 'other'), ...numbers(40).map((name) => fill(name))];
   const counts = scenes.map(({ queue }) => queue.status().work!.delayed);
-  assert.deepEqual([counts.slice(0, 4), counts.at(-1)], [[686, 92, 95, 11], 3]);
+  assert.deepEqual([counts.slice(0, 4), counts.at(-1)], [[689, 95, 98, 14], 3]);
   assert.ok(counts.reduce((sum, count) => sum + count) <= 1024 + 3 * scenes.length);
   assert.deepEqual(
     scenes.slice(0, 3).map(({ queue }) => queue.status().work?.asideLimit?.culprit),
-    [null, { name: 'stuck', count: 686 }, { name: null, count: 686 }],
+    [null, { name: 'stuck', count: 689 }, { name: null, count: 689 }],
   );
-  assert.match(scenes[2]!.owner.notes[0]!, /has 94 delayed .* its share beside queue 'stuck' in vhost '.'/);
+  assert.match(scenes[2]!.owner.notes[0]!, /has 97 delayed .* its share beside queue 'stuck' in vhost '.'/);
 });
 
 test('disabling retries releases many messages in slices, in order, and for good', () => {
