@@ -131,7 +131,7 @@ export class ShovelTask {
     const { exchange, key: routingKey = '', queueArguments } = this.config.source;
     const temporary = (reason: string): Promise<api.BrokerReply> => {
       task.warn(`messages are lost while the shovel is down, because it cannot declare a durable queue: ${reason}`);
-      return from.call('queue.declare', { exclusive: true });
+      return from.call('queue.declare', { exclusive: true, arguments: { 'x-internal-purpose': 'shovel' } });
     };
     const queue = await from.ownQueue(ownQueueOf(task, this.config.keptClusterName));
     const reply =

@@ -16,6 +16,7 @@ async function shovel(up: Site, down: Site, name: string): Promise<void> {
 const LINKS: Record<string, (up: Site, down: Site) => Promise<void>> = {
   federation: (up, down) => down.follow(up).then(() => up.untilBound(['#'])),
   shovel: (up, down) => shovel(up, down, 's'),
+  'shovel-without-durable-queue': (up, down) => shovel(up, down, 's'.repeat(240)),
 };
 
 for (const [kind, link] of Object.entries(LINKS)) {
