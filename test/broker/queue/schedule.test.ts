@@ -281,7 +281,7 @@ test('the queue of a link does not schedule, and passes on the messages that its
 });
 
 test('beyond its share, a queue forgets far due times, and reads them again in time', () => {
-  const shares = new NodeShares(40_000);
+  const shares = new NodeShares(4000);
   const jobs = new Jobs({}, { ...SMALL, shares: { shares, largeQueues: new Set() } });
   for (let i = 0; i < 60; i++) jobs.plan(many(100), HOUR_MS);
   jobs.plan('earlier', HOUR_MS / 2).consume({ isAutoAck: true });
