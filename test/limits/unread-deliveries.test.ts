@@ -21,7 +21,7 @@ import { eventually } from '../support/wait-for.ts';
 
 const host = '127.0.0.1';
 /** A vhost of these nodes has room for two such messages. */
-const BODY = Buffer.alloc(20_000_000, 'body ');
+const BODY = Buffer.alloc(23_000_000, 'body ');
 const SMALL_NODES = '--set=vm_memory_high_watermark.absolute=205MiB';
 
 const subscription = (queue: string): string =>

@@ -6,7 +6,7 @@ import type { Message } from '../../../proto/entry/message.ts';
 import { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import type { HeldMessage } from '../../../proto/peer/queue-frames.ts';
 import type { Claim } from '../base/claim.ts';
-import { LARGE_BYTES, type Loans, REMOTE_GET } from '../base/loans.ts';
+import { LARGE_BYTES, type Loans, REMOTE_GET, type Receiver } from '../base/loans.ts';
 import type { Carrier, QueuePath } from '../calls/carrier.ts';
 import { LinkCarrier } from '../calls/link-carrier.ts';
 import { hasMovableWork } from '../calls/movable-work.ts';
@@ -61,6 +61,8 @@ export class LeaderSideHolder implements ConsumerSink, QueueReplySink {
   readonly held = new RunMap();
   readonly window: DeliveryWindow;
   private readonly clients: LeaderSideClients;
+  /** Null until the first large message. */
+  private receiver: Receiver | null = null;
   /** Whether the queue has been told that it may deliver. */
   private isQueueOpen = true;
   /** The deliveries of the queue's subscription, and how many of them preceded the last repetition. */
@@ -169,10 +171,14 @@ export class LeaderSideHolder implements ConsumerSink, QueueReplySink {
     return message.bodyBytes > LARGE_BYTES && this.clients.carrier instanceof LinkCarrier;
   }
 
-  private sendCheckpoint(path: QueuePath, last: Message): void {
+  private keepCopy(message: Message): (() => void) | undefined {
     const connectionName = this.description?.connectionName ?? REMOTE_GET;
-    const client = { vhost: this.queue.definition.vhost, connectionName };
-    const giveBack = this.isCopied(last) ? this.clients.context()?.output.keep(client, last, 'link') : undefined;
+    this.receiver ??= { vhost: this.queue.definition.vhost, connectionName };
+    return this.clients.context()?.output.keepCopy(this.receiver, message);
+  }
+
+  private sendCheckpoint(path: QueuePath, last: Message): void {
+    const giveBack = this.isCopied(last) ? this.keepCopy(last) : undefined;
     path.answers.onCheckpoint(this.remoteId, this.window.checkpoint(giveBack));
     this.updateFlow();
   }

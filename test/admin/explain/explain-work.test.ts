@@ -49,9 +49,15 @@ const situations: readonly (readonly [what: string, Partial<QueueState>, finding
   ],
   [
     'a large message behind unread ones',
-    { numbers: numbers({ ready: 1, slowReaders: ['X', 'Y'] }) },
+    { numbers: numbers({ ready: 1, loanWait: { limit: 'vhost', holders: ['X', 'Y'] } }) },
     'warning large-unread',
     /connection Y has not read.*warrenctl close_connection \\"X/,
+  ],
+  [
+    'a large message for a consumer that may be busy',
+    { numbers: numbers({ ready: 1, loanWait: { limit: 'queue-ahead', holders: [] } }) },
+    'note large-unread',
+    /other clients of this queue.*memory is for idle consumers/,
   ],
   ['a busy group', { ...hot, ...holding(10) }, 'note group-blocked', /90 of them in group 'k'/],
   ['a stuck group', { ...hot, ...holding(90_000) }, `warning group-blocked,${SLOW}`, /close-connection/],

@@ -89,7 +89,17 @@ const answersOf = (getters: readonly Getter[]): string => getters.map(({ replies
 const times = <T>(count: number, make: (i: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i));
 const countsOf = (workers: readonly Worker[]): string => workers.map(({ deliveries }) => deliveries.length).join('');
 
-/** The vhost has room for three large messages. */
+/** With this account, a vhost has room for three large messages, and each of its queues for two. */
+const THREE_IN_ALL = 3_800_000;
+/** With this one, a large message takes as much of the room as 5 MB do on a node with 512 MiB. */
+const LIKE_5_MB = 11_600_000;
+const LIKE_10_MB = LIKE_5_MB / 2;
+
+const waitOf = ({ two }: Scene, name: string) =>
+  ledQueueOf(two.a.broker.topology.vhosts.get('/')!.queues.get(name)!.queue)!.dispatcher.large?.wait;
+const namesOf = (workers: readonly Worker[]): string[] => workers.map(({ identity }) => identity.connectionName);
+
+/** By default, a queue has room for three large messages. */
 async function sceneWith(
   queues: Readonly<Record<string, readonly string[]>>,
   table: FieldTable = [],
@@ -112,7 +122,11 @@ async function sceneWith(
 for (const node of ['a', 'b'] as const) {
   test(`on node ${node}, large deliveries wait for the unread ones of their vhost, in their order, and small ones pass`, async () => {
     const names = times(6, (i) => `q${i}`);
-    const scene = await sceneWith({ ...Object.fromEntries(names.map((name) => [name, [LARGE]])), small: ['x'] });
+    const scene = await sceneWith(
+      { ...Object.fromEntries(names.map((name) => [name, [LARGE]])), small: ['x'] },
+      [],
+      THREE_IN_ALL,
+    );
     const workers = [...names, 'small'].map((name) => new Worker(scene.two[node], name));
     await scene.settle();
     assert.equal(countsOf(workers), '1110001');
@@ -131,7 +145,7 @@ for (const node of ['a', 'b'] as const) {
   });
 
   test(`on node ${node}, a client that never reads is closed, but not a busy one`, async () => {
-    const scene = await sceneWith({ busy: ['job', LARGE], q: times(3, () => LARGE) });
+    const scene = await sceneWith({ busy: ['job', LARGE], q: times(3, () => LARGE) }, [], THREE_IN_ALL);
     const world = scene.two[node];
     const busy = new Worker(world, 'busy', { prefetch: 2 });
     await scene.settle();
@@ -151,17 +165,13 @@ for (const node of ['a', 'b'] as const) {
   test(`on node ${node}, a vhost without room has two loans, and a third queue names their clients`, async () => {
     const scene = await sceneWith({ one: [LARGE], two: [LARGE], three: [LARGE] }, [], 100_000);
     const workers = ['one', 'two', 'three'].map((name) => new Worker(scene.two[node], name));
-    const { dispatcher } = ledQueueOf(scene.two.a.broker.topology.vhosts.get('/')!.queues.get('three')!.queue)!;
     await scene.pass(2);
-    assert.deepEqual([countsOf(workers), dispatcher.large?.waitsFor], ['110', []]);
+    assert.deepEqual([countsOf(workers), waitOf(scene, 'three')], ['110', { limit: 'vhost', holders: [] }]);
     await scene.pass(5);
-    assert.deepEqual(
-      dispatcher.large?.waitsFor,
-      workers.slice(0, 2).map(({ identity }) => identity.connectionName),
-    );
+    assert.deepEqual(waitOf(scene, 'three')?.holders, namesOf(workers.slice(0, 2)));
     workers[0]!.close();
     await scene.settle();
-    assert.deepEqual([countsOf(workers), dispatcher.large?.waitsFor], ['111', []]);
+    assert.deepEqual([countsOf(workers), waitOf(scene, 'three')], ['111', null]);
   });
 
   test(`on node ${node}, what busy workers have prefetched leaves room for the idle ones`, async () => {
@@ -175,7 +185,116 @@ for (const node of ['a', 'b'] as const) {
     }
     assert.match(countsOf(workers), /^22?1{6,7}$/);
   });
+
+  const habits = {
+    'a prefetch of 2': [{ prefetch: 2 }, 4, LIKE_10_MB],
+    'automatic acknowledgements': [{ isAutoAck: true }, 8, LIKE_5_MB],
+  } as const;
+  for (const [habit, [options, count, room]] of Object.entries(habits)) {
+    test(`on node ${node}, busy workers with ${habit} stop no consumer of another queue that may be busy too`, async () => {
+      const scene = await sceneWith({ q: times(20, () => LARGE), other: ['held', LARGE, 'x', LARGE] }, [], room);
+      const busy = await startJobs(
+        scene,
+        node,
+        times(count, () => 'q'),
+        options,
+      );
+      assert.doesNotMatch(countsOf(busy), /0/);
+      const other = new Worker(scene.two[node], 'other', { ...options, prefetch: 10 });
+      await readAll(scene, other);
+      assert.equal(other.deliveries.length, 4);
+    });
+
+    test(`on node ${node}, busy workers with ${habit} on many queues stop no idle consumer and no smaller message`, async () => {
+      const names = times(12, (i) => `q${i}`);
+      const backlogs = Object.fromEntries(names.map((name) => [name, [LARGE, LARGE]]));
+      const scene = await sceneWith(
+        { ...backlogs, idle: [LARGE], smaller: ['held', LARGE.slice(450_000)] },
+        [],
+        LIKE_5_MB,
+      );
+      const busy = await startJobs(scene, node, names, options);
+      assert.match(countsOf(busy), /^2+1+$/);
+      const others = [new Worker(scene.two[node], 'idle'), new Worker(scene.two[node], 'smaller', options)];
+      await readAll(scene, ...others);
+      assert.equal(countsOf(others), '12');
+      assert.ok(scene.two.a.broker.lent.bytes < 0.75 * LIKE_5_MB);
+    });
+  }
+
+  test(`on node ${node}, workers that acknowledge before their job stop no other queue`, async () => {
+    const scene = await sceneWith({ q: times(8, () => LARGE), other: [LARGE] }, [], LIKE_10_MB);
+    const workers = [...times(8, () => 'q'), 'other'].map((name) => new Worker(scene.two[node], name));
+    await scene.settle();
+    assert.equal(countsOf(workers), '111000001');
+    await scene.pass(7);
+    assert.deepEqual(waitOf(scene, 'q'), { limit: 'queue', holders: namesOf(workers.slice(0, 3)) });
+  });
+
+  test(`on node ${node}, freed room goes to the consumer that has waited longest, which learns who holds it`, async () => {
+    const names = times(6, (i) => `q${i}`);
+    const backlogs = Object.fromEntries(names.map((name) => [name, ['job', LARGE, LARGE]]));
+    const scene = await sceneWith(backlogs, [], LIKE_10_MB);
+    const workers: Worker[] = [];
+    for (const name of names) {
+      workers.push(new Worker(scene.two[node], name, { prefetch: 3 }));
+      await scene.settle();
+    }
+    await scene.pass(7);
+    const holders = workers.filter(({ deliveries }) => deliveries.length > 1);
+    const [next, last] = workers.slice(holders.length);
+    assert.deepEqual(waitOf(scene, next!.name), { limit: 'vhost-ahead', holders: namesOf(holders) });
+    const { dispatcher, scheduler } = ledQueueOf(scene.two.a.broker.topology.vhosts.get('/')!.queues.get('q5')!.queue)!;
+    assert.deepEqual([dispatcher.large?.state, [...scheduler.all()][0]!.unsettledMax], ['waiting', 3]);
+    holders.at(-1)!.read();
+    await scene.settle(); // no time passes
+    assert.deepEqual([next!.deliveries.length > 1, last!.deliveries.length], [true, 1]);
+  });
 }
+
+/** Starts workers that read their first message, and then no more. */
+async function startJobs(scene: Scene, node: 'a' | 'b', queues: readonly string[], options: Partial<SubscribeRequest>) {
+  const workers: Worker[] = [];
+  for (const name of queues) {
+    workers.push(new Worker(scene.two[node], name, options));
+    await scene.settle();
+    workers.at(-1)!.read(1);
+    await scene.settle();
+  }
+  return workers;
+}
+
+/** No time passes, so no retry on a timer can serve these workers. */
+async function readAll(scene: Scene, ...workers: readonly Worker[]): Promise<void> {
+  for (let round = 0; round < 4; round++) {
+    await scene.settle();
+    for (const worker of workers) worker.read();
+  }
+}
+
+test('smaller messages do not take the room for which a larger one waits', async () => {
+  const names = times(8, (i) => `q${i}`);
+  const backlogs = Object.fromEntries(names.map((name) => [name, ['job', ...times(4, () => LARGE)]]));
+  const scene = await sceneWith({ ...backlogs, larger: ['held', LARGE.repeat(3)] }, [], LIKE_5_MB);
+  const workers = names.map((name) => new Worker(scene.two.a, name, { isAutoAck: true }));
+  await scene.settle();
+  const larger = new Worker(scene.two.a, 'larger', { prefetch: 2 });
+  await scene.settle();
+  assert.equal(larger.deliveries.length, 1);
+  for (const worker of workers.slice(0, 4)) {
+    worker.read();
+    await scene.settle();
+  }
+  assert.equal(larger.deliveries.length, 2);
+});
+
+test('a client that does not read stays while only the loans of another queue stop that queue', async () => {
+  const scene = await sceneWith({ unread: [LARGE], q: times(8, () => LARGE) }, [], LIKE_10_MB);
+  const unread = new Worker(scene.two.a, 'unread');
+  await startJobs(scene, 'a', ['q', 'q', 'q'], { prefetch: 2 });
+  await scene.pass(120);
+  assert.deepEqual([waitOf(scene, 'q')?.limit, unread.isClosed], ['queue-ahead', false]);
+});
 
 test('a client that does not read stays while nobody waits', async () => {
   const scene = await sceneWith({ q: times(3, () => LARGE) });
@@ -196,8 +315,8 @@ test('the large messages of a queue with groups wait for room too', async () => 
 });
 
 test('a get waits for room, and a purge ends the wait', async () => {
-  const scene = await sceneWith({ q: times(4, () => LARGE), other: [LARGE] });
-  const workers = times(3, () => new Worker(scene.two.a));
+  const scene = await sceneWith({ q: times(3, () => LARGE), other: [LARGE], third: [LARGE] }, [], THREE_IN_ALL);
+  const workers = ['q', 'q', 'third'].map((name) => new Worker(scene.two.a, name));
   await scene.settle();
   const getter = new Client(scene.two.a);
   for (const name of ['other', 'q']) getter.queue(name).get(scene.two.a.broker.nextHolderId(), true, getter, 0);
@@ -259,7 +378,7 @@ for (const isAutoAck of [false, true]) {
 }
 
 test('a get through another node needs room also for a message that a local socket has', async () => {
-  const scene = await sceneWith({ q: [LARGE], other: times(2, () => LARGE) });
+  const scene = await sceneWith({ q: [LARGE], other: times(2, () => LARGE) }, [], THREE_IN_ALL);
   const [first] = ['q', 'other', 'other'].map((name) => new Worker(scene.two.a, name));
   await scene.settle();
   first!.settle(SettleOutcome.requeue);

@@ -191,14 +191,18 @@ test('a connection is no longer named as slow as soon as it has given back all i
   const { broker } = sceneForFour().two.a;
   const { clock, connections, shares } = broker;
   const loans = new Loans<null>({ clock, deadlines: { set() {} }, connections, shares });
-  const message = () => ({ bytes: Buffer.alloc(1), bodyTail: [], bodyBytes: PIECE_BYTES }) as unknown as Message;
-  const ends = ['a', 'a', 'b'].map((connectionName) => loans.keep({ vhost: '/', connectionName }, message()));
+  const message = () => ({ bytes: Buffer.alloc(1), bodyTail: [], bodyBytes: 10 * PIECE_BYTES }) as unknown as Message;
+  const ends = ['a', 'a', 'b', 'c', 'c'].map((connectionName) =>
+    loans.keepCopy({ vhost: '/', connectionName }, message()),
+  );
+  const waiting = {};
+  loans.borrow(waiting, '/', waiting, PIECE_BYTES, null);
   loans.advance(clock.monotonicMs() + 6000);
-  const named = ends.map((end) => {
+  const named = ends.slice(0, 3).map((end) => {
     end();
-    return loans.slowReaders('/');
+    return loans.waitOf(waiting)?.holders;
   });
-  assert.deepEqual(named, [['a', 'b'], ['b'], []]);
+  assert.deepEqual(named, [['a', 'b', 'c'], ['b', 'c'], ['c']]);
 });
 
 test('a reader that settles nothing ends 5 s after a large sub-entry that cannot be unpacked', async () => {

@@ -102,7 +102,8 @@ export class CreditQuestions {
     const { scheduler, contents, released } = this.queue;
     if (consumer.credit === 0 || !scheduler.isActive(consumer)) return false;
     if (consumer.unsettledCount >= consumer.unsettledMax) return false; // as during a trial, see `CrashSuspects`
-    if (!this.dispatcher.isOpenFor(consumer.request.isAutoAck)) return false;
+    if (!this.dispatcher.isOpenFor(consumer.request.isAutoAck) || this.dispatcher.large?.isLateFor(consumer))
+      return false;
     if (contents.eviction.expectsReady || released.isRequeuing || contents.isCopying) return true;
     if (!contents.intake.isCommitting) return false;
     waiting.commit ??= { end: contents.nextPosition, untilMs: nowMs + QUESTION_MS_MAX };

@@ -2,12 +2,14 @@
  * Lets the large messages of a queue wait until their vhost has room for more output (loans.ts). The queue remembers the
  * message that was refused, so that it need not keep or read its content meanwhile.
  *
- * Only a client without unacknowledged deliveries gets a place in the line. The others may not read for a long time.
+ * A queue has one place in the line of its vhost. It asks for an idle client if it has one, and otherwise for the
+ * consumer whose turn it is.
  */
 import type { Message } from '../../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
-import type { Borrower, Loans } from '../../base/loans.ts';
-import type { QueueConsumer } from '../consumers/scheduler.ts';
+import { Debt, type Terms } from '../../base/loan-rules.ts';
+import type { Borrower, Loans, LoanWait } from '../../base/loans.ts';
+import type { QueueConsumer, Scheduler } from '../consumers/scheduler.ts';
 
 /** The number of recalls, one per second, after which a queue gives up room that it has not used. */
 const RECALLS_MAX = 10;
@@ -16,8 +18,17 @@ export class LargeDeliveries implements Borrower<never> {
   /** The message that was refused last. Null after a delivery. */
   next: QueuedMessage | null = null;
   state: 'none' | 'waiting' | 'lent' = 'none';
+  private readonly debt = new Debt();
+  private readonly forIdle: Terms = { debt: this.debt, isAhead: false };
+  private readonly forBusy: Terms = { debt: this.debt, isAhead: true };
+  /** The terms of the place in the line, or of the message that was admitted last. */
+  terms = this.forIdle;
   private recallCount = 0;
-  private readonly queue: { readonly definition: { readonly vhost: string }; wake(): void };
+  private readonly queue: {
+    readonly definition: { readonly vhost: string };
+    readonly scheduler: Scheduler;
+    wake(): void;
+  };
   private readonly loans: Loans;
 
   constructor(queue: LargeDeliveries['queue'], loans: Loans) {
@@ -25,31 +36,61 @@ export class LargeDeliveries implements Borrower<never> {
     this.loans = loans;
   }
 
-  /** After false, the queue is woken when there is room, if the state is `waiting`. @param consumer null for basic.get */
+  /** After false, the queue is woken when there is room. @param consumer null for basic.get */
   admits(item: QueuedMessage, consumer: QueueConsumer | null): boolean {
     const { loans } = this;
     const { vhost } = this.queue.definition;
-    const isAhead = consumer !== null && consumer.unsettledCount > 0;
     // Another node gets a copy for each consumer, and a get may come from there.
     const isShared = consumer !== null && consumer.sink.settlesOnArrival !== true;
     if (isShared && item.message !== null && loans.isLent(item.message)) return true;
-    if ((this.state === 'lent' && !isAhead) || loans.hasRoom(vhost, isAhead ? item.bodyBytes : 0)) return true;
-    this.next = item;
-    if (this.state === 'none' && !isAhead) {
+    const terms = consumer !== null && mayBeBusy(consumer) ? this.forBusy : this.forIdle;
+    if (this.state === 'lent' && terms.isAhead && !this.terms.isAhead) this.forget(); // the idle client has gone
+    if (this.state === 'lent') return true;
+    const isChanged = terms !== this.terms;
+    this.terms = terms;
+    if (this.state === 'none') {
+      const granted = loans.termsNow(vhost, terms, item.bodyBytes);
+      if (granted !== null) {
+        this.terms = granted;
+        return true;
+      }
       this.state = 'waiting';
       loans.borrow(this, vhost, this, item.bodyBytes, null);
-    }
+    } else if (isChanged) loans.review(vhost);
+    this.next = item;
     return false;
   }
 
-  /** The connections that keep the next message waiting. */
-  get waitsFor(): string[] {
-    return this.next === null ? [] : this.loans.slowReaders(this.queue.definition.vhost);
+  /** Returns the consumer for the refused message. @param first the one whose turn it is */
+  takerFor(first: QueueConsumer, isAutoAckOnly: boolean): QueueConsumer {
+    if (this.next === null || !mayBeBusy(first) || (this.state === 'lent' && this.terms.isAhead)) return first;
+    return this.queue.scheduler.nextFree(isAutoAckOnly ? isIdleAutoAck : isIdle) ?? first;
+  }
+
+  /**
+   * Returns whether a consumer should not count on a delivery, because it may wait until another client has ended a job.
+   * A client that holds nothing waits, as it does for a read.
+   */
+  isLateFor(consumer: QueueConsumer): boolean {
+    return this.state === 'waiting' && consumer.unsettledCount > 0;
+  }
+
+  /** Returns whether a consumer is about to get credit from a global prefetch. It has a second to use the room. */
+  get awaitsCredit(): boolean {
+    if (this.recallCount > 0) return false;
+    for (const { watch } of this.queue.scheduler.all()) if (watch !== null) return true;
+    return false;
+  }
+
+  /** Why the next message waits. Null if it does not. */
+  get wait(): LoanWait | null {
+    return this.loans.waitOf(this);
   }
 
   /** Counts a message until the result is called. Its receiver then keeps the loan. */
   lend(message: Message): () => void {
-    const giveBack = this.loans.keep(this.queue.definition, message, 'queue');
+    const terms = this.loans.termsOf(this) ?? this.terms;
+    const giveBack = this.loans.passOn(this.queue.definition.vhost, message, terms);
     this.forget();
     return giveBack;
   }
@@ -72,3 +113,11 @@ export class LargeDeliveries implements Borrower<never> {
     this.queue.wake();
   }
 }
+
+/** Without acknowledgements, nothing tells when a consumer has finished a message. */
+function mayBeBusy({ request, unsettledCount, deliveredCount }: QueueConsumer): boolean {
+  return (request.isAutoAck ? deliveredCount : unsettledCount) > 0;
+}
+
+const isIdle = (consumer: QueueConsumer): boolean => !mayBeBusy(consumer);
+const isIdleAutoAck = (consumer: QueueConsumer): boolean => consumer.request.isAutoAck && isIdle(consumer);
