@@ -4,11 +4,11 @@
 
 import { isSubscriptionQueue } from '../../../../cluster/metadata/subscription-queue.ts';
 import { count, duration, names } from '../../../base/words.ts';
-import { REMOTE_GET } from '../../../broker/base/loans.ts';
 import { deliverableOf, isAllHeld, QUICK_MS, SLOW_MS, shortestStallMs } from '../../objects/queue-condition.ts';
 import { unaffectedConsumers } from '../../vhosts/work-warnings.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 import { closeConnection } from '../fixes.ts';
+import { explainLoan } from './explain-loan.ts';
 import { sessionOffline } from './explain-session.ts';
 import { retriesOf } from './explain-work.ts';
 import type { ConsumerState, QueueState } from './queue-state.ts';
@@ -35,7 +35,7 @@ const rules: readonly Rule[] = [
   unaffected,
   taken,
   noConsumers,
-  slowReaders,
+  explainLoan,
   stalled,
   nearTimeout,
   slow,
@@ -106,18 +106,6 @@ function noConsumers(queue: QueueState): Finding | null {
   // Consumers are absent for a moment whenever their application restarts.
   const finding = (numbers?.oldestReadyMs ?? SLOW_MS) < SLOW_MS ? warning : problem;
   return finding('no-consumers', text, [], START_CONSUMER);
-}
-
-function slowReaders({ numbers }: QueueState): Finding | null {
-  if (!numbers?.slowReaders?.length) return null;
-  const text = 'The next message is large, and waits until other clients of this vhost have read their large messages.';
-  const evidence = numbers.slowReaders
-    .slice(0, 5)
-    .map((name) => `${name === REMOTE_GET ? 'a' : 'connection'} ${name} has not read its message`);
-  const named = numbers.slowReaders.find((name) => name !== REMOTE_GET);
-  const search = named === undefined ? 'Find them with warrenctl list_connections name send_pend. ' : '';
-  const advice = `${search}If they are not just busy, close them: warrenctl close_connection "${named ?? 'NAME'}" "does not read". That loses deliveries without acknowledgements.`;
-  return warning('large-unread', text, evidence, advice);
 }
 
 function isAtPrefetch({ isAutoAck, prefetch, unsettled }: ConsumerState): boolean {
@@ -243,7 +231,7 @@ function singleActive({ settings, consumers }: QueueState, active: readonly Cons
 
 function delivering({ numbers }: QueueState, active: readonly ConsumerState[]): Finding | null {
   const free = active.filter(canTake);
-  if (free.length === 0 || numbers === null || numbers.slowReaders?.length) return null;
+  if (free.length === 0 || numbers === null || numbers.loanWait !== undefined) return null;
   if (isAllHeld(numbers)) return null; // `explainWork` gives the reason
   const text = `${count(free.length, 'consumer')} can take messages; ${numbers.ready} ${numbers.ready === 1 ? 'is' : 'are'} ready.`;
   return note('delivering', text);

@@ -7,6 +7,7 @@ import type { EffectivePolicy, PolicySubject } from '../../../../cluster/metadat
 import type { MetadataView } from '../../../../cluster/metadata-client.ts';
 import { findField } from '../../../../proto/amqp091/field-table.ts';
 import { isObject } from '../../../../proto/base/text/json.ts';
+import type { LoanWait } from '../../../broker/base/loans.ts';
 import type { TakenStatus } from '../../../broker/queue/inspection/backlog-figures.ts';
 import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
 import type { RequeueLoop, WorkStatus } from '../../../broker/queue/queue.ts';
@@ -145,7 +146,7 @@ function limitPolicyOf(queue: QueueDefinition, policies: EffectivePolicy, key: s
 
 function numbersOf(row: NumberRow): QueueNumbers {
   const { drops, taken, work, requeue_loop: loop, dead_letters_wait_for: deadLettersWaitFor } = row;
-  const { oldest_ready_ms: oldestReadyMs, first_offset: firstOffset, large_message_waits_for: readers } = row;
+  const { oldest_ready_ms: oldestReadyMs, first_offset: firstOffset, large_message_waits_for: loan } = row;
   const totals = {
     published: Number(row.total_published),
     acknowledged: Number(row.total_acknowledged),
@@ -164,7 +165,7 @@ function numbersOf(row: NumberRow): QueueNumbers {
     ...(isObject(taken) && { taken: taken as TakenStatus }), // the same
     ...(isObject(work) && { work: work as WorkStatus }), // the same
     ...(typeof deadLettersWaitFor === 'string' && { deadLettersWaitFor }),
-    ...(Array.isArray(readers) && { slowReaders: readers.map(String) }),
+    ...(isObject(loan) && { loanWait: loan as LoanWait }), // the same
     state: String(row.state),
     totals,
   };

@@ -2,6 +2,7 @@
  * The state of a queue as the rules of `explain queue` need it: plain values from the metadata, from the
  * queue's leader and from the nodes of the cluster.
  */
+import type { LoanWait } from '../../../broker/base/loans.ts';
 import type { DropName } from '../../../broker/meters/drops.ts';
 import type { TakenStatus } from '../../../broker/queue/inspection/backlog-figures.ts';
 import type { RequeueLoop, WorkStatus } from '../../../broker/queue/queue.ts';
@@ -44,8 +45,8 @@ export interface QueueNumbers {
   readonly requeueLoop?: RequeueLoop;
   readonly taken?: TakenStatus;
   readonly deadLettersWaitFor?: string;
-  /** The connections whose unread messages keep a large one of this queue waiting. */
-  readonly slowReaders?: readonly string[];
+  /** Why a large message of this queue waits for memory. */
+  readonly loanWait?: LoanWait;
   readonly work?: WorkStatus;
   /** running, flow, paused, minority, {syncing, N} or unsynchronised, as in `list_queues`. */
   readonly state: string;

@@ -101,6 +101,8 @@ class Level {
   }
 }
 
+const isAutoAck = (consumer: QueueConsumer): boolean => consumer.request.isAutoAck;
+
 export class Scheduler {
   private readonly isSingleActive: boolean;
   /** All subscriptions, oldest first. */
@@ -212,9 +214,14 @@ export class Scheduler {
 
   /** Returns the next free consumer without acknowledgements, or null. */
   nextAutoAck(): QueueConsumer | null {
+    return this.nextFree(isAutoAck);
+  }
+
+  /** Returns the next free consumer that passes a test, or null. */
+  nextFree(passes: (consumer: QueueConsumer) => boolean): QueueConsumer | null {
     for (const level of this.levels) {
       for (let consumer = level.first; consumer !== null;) {
-        if (consumer.isFree && consumer.request.isAutoAck) return consumer;
+        if (consumer.isFree && passes(consumer)) return consumer;
         consumer = consumer.next === level.first ? null : consumer.next;
       }
     }

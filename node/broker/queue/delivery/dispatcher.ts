@@ -106,7 +106,7 @@ export class Dispatcher {
   /** Returns whether a consumer would get a ready message now, apart from its credit and its flow. */
   wouldServe(consumer: QueueConsumer): boolean {
     if (!this.scheduler.isActive(consumer) || consumer.unsettledCount >= consumer.unsettledMax) return false;
-    if (this.waitsForOtherHolders() || !this.isOpenFor(false)) return false;
+    if (this.waitsForOtherHolders() || !this.isOpenFor(false) || this.large?.isLateFor(consumer)) return false;
     return this.crashSuspects?.admits(consumer.request.description.connectionName) !== false;
   }
 
@@ -202,7 +202,7 @@ export class Dispatcher {
   reviewLarge(): void {
     const { large, queue } = this;
     if (large === null || large.next === null) return;
-    const isWanted = large.state === 'none' || queue.waiters.hasGets || this.scheduler.isAnyFree;
+    const isWanted = queue.waiters.hasGets || this.scheduler.isAnyFree || large.awaitsCredit;
     const hasLeft = large.next.storeState === StoreState.settled || this.contents.lanes.bytes < large.next.bodyBytes;
     if (isWanted && !hasLeft) return;
     large.forget();
@@ -236,8 +236,10 @@ export class Dispatcher {
     for (; count < DELIVERIES_PER_TURN_MAX; count++) {
       // Checked first, because `peek` changes the order of consumers.
       if (contents.lanes.count === 0 || contents.groups?.hasNext === false) break;
-      const consumer = throttle === null ? scheduler.peek() : this.admitted(throttle);
-      if (consumer === null) break;
+      const first = throttle === null ? scheduler.peek() : this.admitted(throttle);
+      if (first === null) break;
+      const refused = this.large?.next ?? null;
+      const consumer = refused === null ? first : this.large!.takerFor(first, throttle?.isFull === true);
       if (!this.mayHold(consumer.unsettledCount)) {
         this.limit(consumer);
         continue;
@@ -248,10 +250,9 @@ export class Dispatcher {
       }
       const item = this.take(consumer, crashSuspects);
       if (item === null) {
-        // A consumer without unacknowledged deliveries may get a large message that this one has been refused.
-        if (consumer.unsettledCount === 0 || !this.large?.next || this.large.admits(this.large.next, consumer)) break;
-        this.limit(consumer);
-        continue;
+        // An idle consumer may get a large message that this one has just been refused.
+        if (refused === null && this.large?.next) continue;
+        break;
       }
       throttle?.onDelivery();
       const giveBack = this.lend(item);
