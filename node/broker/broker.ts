@@ -217,7 +217,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     const router = new Router(createFaultLog(clock, parts.onNote));
     router.matches.rights = parts.topicRights ?? null;
     const hashSeed = random(4).readUInt32BE(0);
-    const replies = new ReplyDirectory(random, parts.remote?.repliesOf(nodeId) ?? null);
+    const replies = new ReplyDirectory({ clock, deadlines }, random, parts.remote?.repliesOf(nodeId) ?? null);
     this.replies = replies;
     this.topology = new Topology(metadata.view, {
       nodeId,
@@ -340,7 +340,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       pausedMsSince: (sinceMs) => pausedMs(clock, sinceMs),
       findQueue: (queueId) => this.leaderSideOf(queueId),
       nextHolderId: () => this.nextHolderId(),
-      onReply: (message) => this.replies.deliver(message),
+      onReply: (message, sender) => this.replies.deliver(message, sender),
       nameOf: (nodeId) => nodeNameOf(metadata.view, nodeId),
       isDown: (nodeId) => metadata.view.get('nodes', nodeId)?.isUp === false,
       isOnlySilent: (nodeId) => isOnlySilent(metadata.view, nodeId),

@@ -216,7 +216,7 @@ export const queueColumns: ColumnSet<QueueRow> = {
     taken: ({ queue }) => ledQueueOf(queue)?.taken() ?? null,
     requeue_loop: (row) => row.status?.requeueLoop ?? null,
     dead_letters_wait_for: (row) => row.status?.deadLettersWaitFor ?? null,
-    large_message_waits_for: ({ queue }) => ledQueueOf(queue)?.dispatcher.large?.waitsFor.slice(0, 100) ?? null,
+    large_message_waits_for: ({ queue }) => ledQueueOf(queue)?.dispatcher.large?.wait ?? null,
     next_delayed_at: (row) => row.status?.work?.nextDelayedAtMs ?? null,
     last_delayed_at: (row) => row.status?.work?.lastDelayedAtMs ?? null,
     delayed_retry: ofSettings(retryText),
