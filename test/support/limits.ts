@@ -2,6 +2,7 @@
 import { type Limits, limitsOf } from '../../node/broker/base/limits.ts';
 import { NodeShares } from '../../node/broker/base/shares.ts';
 import { ClientMemory, MemoryHolder } from '../../node/broker/front-end/client-memory.ts';
+import type { ReplyTime } from '../../node/broker/front-end/reply-to.ts';
 
 /** Returns the limits of a node with this much memory, and with small windows. */
 export function limitsAt(bytes: number): Limits {
@@ -10,6 +11,9 @@ export function limitsAt(bytes: number): Limits {
 }
 
 export const LIMITS = limitsAt(Number.POSITIVE_INFINITY);
+
+/** For direct replies whose client never stalls. */
+export const NO_TIME: ReplyTime = { clock: { monotonicMs: () => 0, wallMs: () => 0 }, deadlines: { set() {} } };
 
 export function clientMemoryOf(limits: Partial<Limits> = {}): ClientMemory {
   const all = { ...LIMITS, ...limits };

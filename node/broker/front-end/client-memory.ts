@@ -2,8 +2,9 @@
  * Counts what connections hold, by vhost, and charges it to the account. They may use most of the room that the other
  * holders leave, and a third of the account in any case.
  *
- *   kept    open transactions, and replies that are not read. Only their client can free them
- *   input   messages that arrive, or wait for their connection. They go to files, or pause it, before they reach a limit
+ *   kept    open transactions, and the replies of a client that has stalled. Only their client can free them
+ *   input   messages that arrive, or wait for their connection, and other replies. They go to files, or pause their
+ *           publisher, before they reach a limit
  *   file    the parts of such messages that are in temporary files
  *
  * Above a limit, the largest holder of the largest vhost is refused, whichever holder has grown.
@@ -14,6 +15,8 @@ import type { NodeShares, Share } from '../base/shares.ts';
 
 /** The connections of each vhost may hold this much input, whatever the others do. */
 const SPARE_BYTES_MIN = 1024 * 1024;
+/** A holder with less is never a large one. */
+const LARGE_HOLDER_BYTES_MIN = 64 * 1024;
 
 type Use = 'kept' | 'input' | 'file';
 type Measure = 'kept' | 'bytes' | 'file';
@@ -119,6 +122,11 @@ export class MemoryHolder extends Tally {
   /** Input that could also be elsewhere stays in memory only while its vhost holds less than remains free. */
   get hasSpareRoom(): boolean {
     return this.tenant.bytes < Math.max(SPARE_BYTES_MIN, this.memory.bytesMax - this.memory.bytes);
+  }
+
+  /** True if it holds more than remains free. */
+  get isLargeHolder(): boolean {
+    return this.bytes > Math.max(LARGE_HOLDER_BYTES_MIN, this.memory.bytesMax - this.memory.bytes);
   }
 
   get isBeyondShare(): boolean {

@@ -2,16 +2,19 @@
  * Direct reply-to (behaviours 124 to 127). A channel that consumes from `amq.rabbitmq.reply-to` gets an address.
  * Messages that are published to this address through the default exchange go to the channel without a queue.
  *
- * Replies are delivered at most once, as in RabbitMQ. If the client does not read, they wait in memory. Their publisher
- * is not paused, because it serves other clients too. Beyond its share, the connection that does not read is closed.
+ * Replies are delivered at most once, as in RabbitMQ. While the client does not read, they wait in memory. Beyond the
+ * share of its connection, their publishers pause until it has read some. A publisher serves other clients too, so it
+ * goes on if the client has stalled. Only the connection of such a client is closed at the limit of `kept` memory.
  *
  * The address contains random bytes, so other clients can't guess it. In a cluster, it ends with the id of the channel's
  * node, to which other nodes forward replies.
  */
 
 import { RingQueue } from '../../../proto/base/collections/ring-queue.ts';
+import { type Clock, dueMs } from '../../../proto/base/time/clock.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import type { Message } from '../../../proto/entry/message.ts';
+import type { DeadlineItem, Deadlines } from '../base/deadlines.ts';
 import type { Share } from '../base/shares.ts';
 import type { ConsumerSink, HolderId } from '../queue/queue.ts';
 import type { MemoryHolder } from './client-memory.ts';
@@ -27,16 +30,36 @@ const ADDRESS_PREFIX = `${REPLY_NAME}.`;
 const TOKEN_START = 'g1h3CHdhcnJlbkAwAAAAAAAAAAAAAAAA';
 /** In hexadecimal, these bytes are valid base64 too. */
 const TOKEN_BYTES = 18;
+/** A client has stalled if it takes no reply for this long. A socket takes more only after its client has read about 1 MB. */
+export const STALLED_MS = 15_000;
 
 /** Returns whether the name has the form of a reply address. Its consumer need not exist. */
 export function isReplyName(name: string): boolean {
   return name.startsWith(ADDRESS_PREFIX);
 }
 
-/** The publisher of a reply, which a link can pause. */
-export interface ReplySender {
+export interface ReplyTime {
+  readonly clock: Clock;
+  readonly deadlines: Deadlines;
+}
+
+export type PausedSenders = Set<{ resume(): void }>;
+
+/** The publisher of a reply, or the node that has forwarded it. */
+export interface Pausable {
+  pauseAmong(senders: PausedSenders): void;
+}
+
+/** The publisher of a reply, which a link or a slow client can pause. */
+export interface ReplySender extends Pausable {
   readonly vhostShare: Share;
-  pauseAmong(publishers: Set<{ resume(): void }>): void;
+}
+
+/** Resumes the senders in the order in which they were paused. */
+export function resumeAll(senders: PausedSenders): void {
+  const paused = [...senders];
+  senders.clear();
+  for (const sender of paused) sender.resume();
 }
 
 export type SendReply = (message: Message, sender?: ReplySender) => void;
@@ -57,14 +80,23 @@ export interface DistantReplies {
   senderTo(nodeId: string): SendReply | null;
 }
 
-export class ReplyDestination implements ReplyConsumer, ReplyTarget {
+export class ReplyDestination implements ReplyConsumer, ReplyTarget, DeadlineItem {
+  deadlineIndex = -1;
+  deadlineAtMs = Number.POSITIVE_INFINITY;
   readonly nodeId = null;
   readonly address: string;
   private readonly directory: ReplyDirectory;
   private readonly consumer: ConsumerSink;
   private readonly holder: HolderId;
   private readonly held = new RingQueue<Message>();
+  private heldBytes = 0;
   private readonly memory: MemoryHolder;
+  /** Null until a sender is paused. */
+  private paused: PausedSenders | null = null;
+  /** How the held replies count. They are `kept` while the client has stalled. */
+  private use: 'input' | 'kept' = 'input';
+  /** When the client last took a held reply, or when the first one arrived. */
+  private takenAtMs = 0;
   private isOpen = true;
   private position = 0;
 
@@ -82,24 +114,63 @@ export class ReplyDestination implements ReplyConsumer, ReplyTarget {
     this.holder = holder;
   }
 
-  deliver(message: Message): void {
-    if (this.isOpen) this.hand(message);
-    else {
-      message.own();
-      this.held.push(message);
-      this.memory.add('kept', message.memoryBytes);
+  deliver(message: Message, sender?: Pausable): void {
+    if (this.isOpen) {
+      this.hand(message);
+      return;
     }
+    message.own();
+    this.held.push(message);
+    this.heldBytes += message.memoryBytes;
+    if (this.held.length === 1) this.restartWait();
+    this.memory.add(this.use, message.memoryBytes);
+    if (!this.pausesSenders) return;
+    this.paused ??= new Set();
+    sender?.pauseAmong(this.paused);
   }
 
   setFlow(isOpen: boolean): void {
     this.isOpen = isOpen;
+    if (!isOpen || this.held.length === 0) return;
     while (this.isOpen && this.held.length > 0) this.hand(this.takeHeld());
+    this.restartWait();
+    this.countAs('input');
   }
 
   close(): void {
     this.directory.remove(this);
     while (this.held.length > 0) this.takeHeld();
     this.isOpen = false;
+    this.restartWait();
+    this.countAs('input');
+  }
+
+  advance(nowMs: number): void {
+    if (this.held.length === 0) return;
+    const { clock, deadlines } = this.directory.time;
+    const stalledAtMs = dueMs(clock, this.takenAtMs, STALLED_MS);
+    if (nowMs < stalledAtMs) deadlines.set(this, stalledAtMs);
+    else this.countAs('kept');
+  }
+
+  private get pausesSenders(): boolean {
+    return this.use === 'input' && this.held.length > 0 && this.memory.isLargeHolder;
+  }
+
+  private restartWait(): void {
+    const { clock, deadlines } = this.directory.time;
+    this.takenAtMs = clock.monotonicMs();
+    deadlines.set(this, this.held.length === 0 ? Number.POSITIVE_INFINITY : this.takenAtMs + STALLED_MS);
+  }
+
+  /** Also resumes the senders if they need not wait any longer. */
+  private countAs(use: ReplyDestination['use']): void {
+    if (use !== this.use) {
+      this.memory.add(this.use, -this.heldBytes);
+      this.use = use;
+      this.memory.add(use, this.heldBytes);
+    }
+    if (this.paused !== null && !this.pausesSenders) resumeAll(this.paused);
   }
 
   private hand(message: Message): void {
@@ -108,7 +179,8 @@ export class ReplyDestination implements ReplyConsumer, ReplyTarget {
 
   private takeHeld(): Message {
     const message = this.held.shift()!;
-    this.memory.add('kept', -message.memoryBytes);
+    this.heldBytes -= message.memoryBytes;
+    this.memory.add(this.use, -message.memoryBytes);
     return message;
   }
 }
@@ -140,12 +212,14 @@ class DistantReply implements ReplyTarget {
 export class ReplyDirectory {
   /** Asks another node. Resolves with true only if it answers that the consumer has ended. Set in a cluster. */
   isGoneFrom: (nodeId: string, address: string) => Promise<boolean> = async () => false;
+  readonly time: ReplyTime;
   private readonly byAddress = new Map<string, ReplyDestination>();
   private readonly random: (bytes: number) => Buffer;
   private readonly distant: DistantReplies | null;
 
   /** @param distant null: there are no other nodes */
-  constructor(random: (bytes: number) => Buffer, distant: DistantReplies | null = null) {
+  constructor(time: ReplyTime, random: (bytes: number) => Buffer, distant: DistantReplies | null = null) {
+    this.time = time;
     this.random = random;
     this.distant = distant;
   }
@@ -176,11 +250,11 @@ export class ReplyDirectory {
   }
 
   /** Delivers a reply from another node. Drops it if its consumer has ended. */
-  deliver(message: Message): void {
+  deliver(message: Message, sender?: Pausable): void {
     const { exchange, routingKey } = message.address;
     if (isReplyName(exchange))
-      this.byAddress.get(exchange)?.deliver(message.with({ address: new Address('', routingKey) }));
-    else this.byAddress.get(routingKey)?.deliver(message);
+      this.byAddress.get(exchange)?.deliver(message.with({ address: new Address('', routingKey) }), sender);
+    else this.byAddress.get(routingKey)?.deliver(message, sender);
   }
 
   remove(destination: ReplyDestination): void {

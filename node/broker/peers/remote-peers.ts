@@ -117,6 +117,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   detach(): void {
     this.carrier = null;
     this.isServing = false;
+    this.replies.onLinkDown();
     const askers = [...this.askers.values()];
     this.askers.clear();
     this.requests.clear();
@@ -183,7 +184,7 @@ class RemotePeer implements RemoteLeader, QueueAnswerHandler, DeadlineItem {
   }
 
   onPublished(queueId: number, outcome: number, firstSequence: number, count: number): void {
-    if (queueId === REPLY_QUEUE_ID) this.replies.onArrived(firstSequence);
+    if (queueId === REPLY_QUEUE_ID) this.replies.onAnswer(outcome, firstSequence, count);
     // The outcome comes from a member of the cluster and is not checked.
     this.queues.get(queueId)?.gate.onPublished(outcome as PublishOutcome, firstSequence, count);
   }

@@ -1,6 +1,7 @@
 /**
  * Sends direct replies to the clients of one other node. A reply is kept until that node has it, and sent again on the
- * next link (rule kept-delivery). Beyond the share of their vhost, their publishers pause.
+ * next link (rule kept-delivery). Beyond the share of their vhost, their publishers pause. They also pause while that
+ * node asks for it, because a client reads too slowly.
  */
 import { RingQueue } from '../../../proto/base/collections/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
@@ -9,9 +10,16 @@ import type { AlarmBoard } from '../alarms/alarm-board.ts';
 import { Claim } from '../base/claim.ts';
 import { Share } from '../base/shares.ts';
 import type { Carrier } from '../calls/carrier.ts';
-import type { SendReply } from '../front-end/reply-to.ts';
+import { type Pausable, type PausedSenders, resumeAll, type SendReply } from '../front-end/reply-to.ts';
 import type { RemoteLeader } from '../proxy/remote-leader.ts';
 import { SMALL_HOLDER_BYTES } from '../proxy/waiting-memory.ts';
+
+/**
+ * The answers to a reply. The node of the client follows each `pause` with a `resume` for the same reply. Each answer
+ * implies that the reply has arrived, so a node that knows only the first one may take the others for it.
+ */
+export const ReplyOutcome = { arrived: 1, pause: 6, resume: 7 } as const;
+export type ReplyOutcome = (typeof ReplyOutcome)[keyof typeof ReplyOutcome];
 
 interface RepliesContext {
   readonly alarms: AlarmBoard;
@@ -19,10 +27,11 @@ interface RepliesContext {
 
 /** The share of the broker's own messages, such as dead letters, which cannot be paused. */
 const OWN = new Share(null, 0);
+const UNPAUSABLE: Pausable = { pauseAmong() {} };
 
 /** The unanswered replies of one vhost. */
 class Backlog extends Claim {
-  readonly paused = new Set<{ resume(): void }>();
+  readonly paused: PausedSenders = new Set();
 
   get isFull(): boolean {
     return this.bytes > SMALL_HOLDER_BYTES && this.isBeyondShare;
@@ -32,9 +41,12 @@ class Backlog extends Claim {
 export class RepliesOut {
   private readonly node: Pick<RemoteLeader, 'carrier' | 'hasEnded'>;
   private readonly context: () => RepliesContext | null;
-  /** The replies that the node has not answered, and their backlogs. The last one has the number `sequence`. */
+  /** The replies that the node has not answered, their backlogs and their publishers. The last one has the number `sequence`. */
   private readonly kept = new RingQueue<Message>();
   private readonly keptIn = new RingQueue<Backlog>();
+  private readonly senders = new RingQueue<Pausable>();
+  /** The publishers that wait for a slow client, by the number of the reply that has paused them. */
+  private readonly slowed = new Map<number, PausedSenders>();
   private readonly backlogs = new WeakMap<Share, Backlog>();
   private sequence = 0;
 
@@ -56,21 +68,45 @@ export class RepliesOut {
     backlog.add(message.memoryBytes);
     if (backlog.isFull) sender?.pauseAmong(backlog.paused);
     this.keptIn.push(backlog);
+    this.senders.push(sender ?? UNPAUSABLE);
     this.sequence++;
     this.kept.push(message);
     if (carrier === null) message.own();
     else write(carrier, this.sequence, message);
   };
 
+  /** Handles the same answer to `count` replies. */
+  onAnswer(outcome: number, first: number, count: number): void {
+    const last = first + count - 1;
+    if (outcome === ReplyOutcome.pause) for (let number = first; number <= last; number++) this.pause(number);
+    this.onArrived(last);
+    if (outcome === ReplyOutcome.resume) for (let number = first; number <= last; number++) this.resume(number);
+  }
+
+  /** A `resume` may be lost with its link. The next reply to a slow client pauses its publisher again. */
+  onLinkDown(): void {
+    for (const number of [...this.slowed.keys()]) this.resume(number);
+  }
+
+  private pause(number: number): void {
+    const index = this.kept.length - 1 - (this.sequence - number);
+    if (index < 0 || index >= this.kept.length) return;
+    this.senders.at(index).pauseAmong(this.slowed.getOrInsert(number, new Set()));
+  }
+
+  private resume(number: number): void {
+    const paused = this.slowed.get(number);
+    this.slowed.delete(number);
+    if (paused !== undefined) resumeAll(paused);
+  }
+
   /** Forgets the replies up to this number. */
-  onArrived(through: number): void {
+  private onArrived(through: number): void {
     while (this.kept.length > this.sequence - through) {
       const backlog = this.keptIn.shift()!;
+      this.senders.shift();
       backlog.add(-this.kept.shift()!.memoryBytes);
-      if (backlog.paused.size === 0 || backlog.isFull) continue;
-      const paused = [...backlog.paused];
-      backlog.paused.clear();
-      for (const publisher of paused) publisher.resume();
+      if (backlog.paused.size > 0 && !backlog.isFull) resumeAll(backlog.paused);
     }
   }
 
@@ -81,6 +117,7 @@ export class RepliesOut {
 
   /** Called when the node has ended. */
   clear(): void {
+    this.onLinkDown();
     this.onArrived(this.sequence);
   }
 }

@@ -241,7 +241,7 @@ export class BrokerPublisher implements Publisher {
   }
 
   get pauseReason(): string {
-    return `back-pressure from ${this.writer.slowestLine?.describe() ?? 'a queue, or a link for direct replies'}`;
+    return `back-pressure from ${this.writer.slowestLine?.describe() ?? 'a queue, or a link or a client that takes direct replies slowly'}`;
   }
 
   get vhostShare(): Share {

@@ -4,6 +4,7 @@ import type { Deadlines } from '../base/deadlines.ts';
 import type { Loans } from '../base/loans.ts';
 import type { Share } from '../base/shares.ts';
 import type { Carrier } from '../calls/carrier.ts';
+import type { Pausable } from '../front-end/reply-to.ts';
 import type { Leadership } from '../leadership/leadership.ts';
 import type { Leaderships } from '../leadership/leaderships.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
@@ -18,7 +19,7 @@ export interface LeaderSidePeerContext {
   publisherIdOf(nodeId: string, incarnation: number): number;
   nextHolderId(): HolderId;
   /** Delivers a direct reply to a client of this node. */
-  onReply(message: Message): void;
+  onReply(message: Message, sender: Pausable): void;
   readonly deadlines: Deadlines;
   readonly output: Loans;
   readonly transit: Share;

@@ -6,6 +6,8 @@
  */
 import type { Message } from '../../../proto/entry/message.ts';
 import { REPLY_QUEUE_ID } from '../../../proto/peer/queue-frames.ts';
+import type { Pausable } from '../front-end/reply-to.ts';
+import { ReplyOutcome } from '../peers/replies-out.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import { PublishOutcome } from '../queue/queue.ts';
 import type { ClientNode } from './client-node.ts';
@@ -24,9 +26,7 @@ export class LeaderSidePublishers {
   publish(queueId: number, sequence: number, isRepeated: boolean, message: Message): void {
     const { node } = this;
     if (queueId === REPLY_QUEUE_ID) {
-      if (sequence > this.lastReply) node.context()?.onReply(message);
-      this.lastReply = Math.max(this.lastReply, sequence);
-      this.answer(queueId, sequence, PublishOutcome.accepted);
+      this.reply(sequence, message);
       return;
     }
     const queue = node.find(queueId);
@@ -51,6 +51,22 @@ export class LeaderSidePublishers {
     for (const [id, { queue }] of this.byQueue) if (queue.definition.type === 'stream') this.byQueue.delete(id);
   }
 
+  private reply(sequence: number, message: Message): void {
+    const isNew = sequence > this.lastReply;
+    this.lastReply = Math.max(this.lastReply, sequence);
+    if (isNew) this.node.context()?.onReply(message, this.replySender);
+    this.answer(REPLY_QUEUE_ID, sequence, ReplyOutcome.arrived);
+  }
+
+  /** Stands for the publisher of the reply that is being delivered. */
+  private readonly replySender: Pausable = {
+    pauseAmong: (senders) => {
+      const sequence = this.lastReply;
+      this.answer(REPLY_QUEUE_ID, sequence, ReplyOutcome.pause);
+      senders.add({ resume: () => this.answer(REPLY_QUEUE_ID, sequence, ReplyOutcome.resume) });
+    },
+  };
+
   private add(queue: LiveQueue, firstSequence: number, isRepeated: boolean): LeaderSidePublisher {
     const { node } = this;
     const publisher = new LeaderSidePublisher(node, queue, firstSequence - 1, !isRepeated);
@@ -59,7 +75,7 @@ export class LeaderSidePublishers {
     return publisher;
   }
 
-  private answer(queueId: number, sequence: number, outcome: PublishOutcome): void {
+  private answer(queueId: number, sequence: number, outcome: PublishOutcome | ReplyOutcome): void {
     this.node.carrier?.pathOf(queueId).outcomes.onPublished(queueId, outcome, sequence, 1);
   }
 }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ReplyDirectory } from '../../../node/broker/front-end/reply-to.ts';
 import type { ConsumerSink } from '../../../node/broker/queue/queue.ts';
-import { roomyHolder } from '../../support/limits.ts';
+import { NO_TIME, roomyHolder } from '../../support/limits.ts';
 import { message } from '../support/messages.ts';
 
 class Client implements ConsumerSink {
@@ -22,7 +22,7 @@ class Client implements ConsumerSink {
 function replying() {
   const client = new Client();
   let chance = 0;
-  const directory = new ReplyDirectory((bytes) => Buffer.alloc(bytes, ++chance));
+  const directory = new ReplyDirectory(NO_TIME, (bytes) => Buffer.alloc(bytes, ++chance));
   const memory = roomyHolder();
   return { client, directory, memory, reply: directory.add(client, 1, memory) };
 }
@@ -33,9 +33,9 @@ test('replies are buffered in order while the client is paused', () => {
   reply.setFlow(false);
   for (const body of ['2', '3']) reply.deliver(message('', reply.address, { body }));
   assert.deepEqual(client.bodies, ['1']);
-  assert.ok(memory.kept > 0);
+  assert.ok(memory.bytes > 0);
   reply.setFlow(true);
-  assert.equal(memory.kept, 0);
+  assert.equal(memory.bytes, 0);
   assert.deepEqual(
     [client.bodies, client.positions],
     [

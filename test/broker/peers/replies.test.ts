@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import type { Report, ReportAnswerer } from '../../../node/admin/peers/peer-questions.ts';
 import { connectReplies, OPEN_QUESTIONS_MAX } from '../../../node/admin/peers/reply-questions.ts';
 import { Refusal } from '../../../node/broker/base/refusal.ts';
+import { STALLED_MS } from '../../../node/broker/front-end/reply-to.ts';
 import { PublishResult } from '../../../node/broker/front-end/session.ts';
 import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
 import { Client } from '../support/client.ts';
@@ -152,4 +153,90 @@ test('replies beyond their share are dropped while memory is critical', () => {
   server.publish('after', reply.address);
   two.settle();
   assert.equal(asker.bodies.at(-1), 'after');
+});
+
+test('replies that arrive in one turn are all forgotten by the node of their server', () => {
+  const { two, server, reply } = conversation();
+  for (const body of ['1', '2', '3']) server.publish(body, reply.address);
+  two.settle();
+  assert.equal(two.b.broker.shares.bytes, 0);
+});
+
+const REPLY = 'x'.repeat(100_000);
+
+/** A client on node A whose socket takes one reply at each `read`. That node has room for about 35 replies. */
+function slowConversation(node: 'a' | 'b') {
+  const two = new TwoBrokers({ sharedBytesMax: 4_000_000 });
+  const [asker, server] = [new Client(two.a), new Client(two[node])];
+  const session = two.a.session();
+  const closes: string[] = [];
+  Object.assign(session, { onMemoryRefused: (text: string) => closes.push(text) });
+  const reply = session.createReplyConsumer(asker, two.a.broker.nextHolderId());
+  const onDelivery = asker.onDelivery.bind(asker);
+  asker.onDelivery = (...delivery) => {
+    onDelivery(...delivery);
+    reply.setFlow(false);
+  };
+  let sentCount = 0;
+  const isPaused = (): boolean => server.sink.flow.at(-1) === false;
+  /** Publishes until the server is paused, or has sent this many in all. Returns their number. */
+  const serve = (countMax: number): number => {
+    for (two.settle(); sentCount < countMax && !isPaused(); two.settle()) {
+      server.publish(`${sentCount++}${REPLY}`, reply.address);
+    }
+    return sentCount;
+  };
+  const pass = (ms: number): void => {
+    two.a.clock.nowMs += ms;
+    two.a.broker.advance(two.a.clock.nowMs);
+    two.settle();
+  };
+  return { two, asker, reply, closes, isPaused, serve, pass };
+}
+
+for (const node of ['a', 'b'] as const) {
+  test(`a client that reads slowly gets all replies, and slows down their server on node ${node}`, () => {
+    const { two, asker, reply, closes, serve, pass } = slowConversation(node);
+    for (let i = 1; i < 200; i++) {
+      serve(200);
+      assert.ok(two.a.broker.clientMemory.bytes < 2_000_000);
+      pass(STALLED_MS - 1);
+      reply.setFlow(true);
+    }
+    const numbers = asker.bodies.map((body) => Number.parseInt(body, 10));
+    assert.deepEqual([numbers, closes], [Array.from({ length: 200 }, (_, i) => i), []]);
+    assert.equal(two.a.broker.clientMemory.bytes, 0);
+  });
+
+  test(`a client that has stalled lets its server on node ${node} go on, and is closed at the limit`, () => {
+    const { closes, isPaused, serve, pass } = slowConversation(node);
+    const pausedAt = serve(60);
+    assert.ok(isPaused() && pausedAt < 25);
+    pass(STALLED_MS);
+    assert.deepEqual([serve(30), closes], [30, []]);
+    assert.equal(serve(60), 60);
+    assert.match(closes.join(), /^open transactions and unread replies hold/);
+  });
+
+  test(`a client that reads again after a stall slows down its server on node ${node} again, until it closes`, () => {
+    const { two, reply, closes, isPaused, serve, pass } = slowConversation(node);
+    serve(60);
+    pass(STALLED_MS);
+    serve(30);
+    reply.setFlow(true);
+    assert.deepEqual([serve(60), isPaused()], [31, true]);
+    reply.close();
+    two.settle();
+    assert.deepEqual([isPaused(), closes, two.a.broker.clientMemory.bytes], [false, [], 0]);
+  });
+}
+
+test('a server does not wait for a slow client behind a lost link, and pauses again on the next link', () => {
+  const { two, isPaused, serve } = slowConversation('b');
+  const pausedAt = serve(60);
+  two.cut();
+  two.settle();
+  assert.equal(isPaused(), false);
+  two.connect();
+  assert.deepEqual([serve(60), isPaused()], [pausedAt + 1, true]);
 });

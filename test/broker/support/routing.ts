@@ -10,6 +10,7 @@ import { Vhost } from '../../../node/broker/topology/vhost.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { type Message, NO_KEYS } from '../../../proto/entry/message.ts';
 import { exchange as exchangeDefinition } from '../../cluster/builders.ts';
+import { NO_TIME } from '../../support/limits.ts';
 import { FakeQueue } from './fake-queue.ts';
 import { queueDefinition, vhost } from './world.ts';
 
@@ -17,7 +18,7 @@ export class RoutingTable {
   readonly vhost = new Vhost(vhost('/'));
   readonly types = new ExchangeTypes();
   readonly router = new Router();
-  readonly replies = new ReplyDirectory((bytes) => Buffer.alloc(bytes, 7));
+  readonly replies = new ReplyDirectory(NO_TIME, (bytes) => Buffer.alloc(bytes, 7));
   private lastQueue = 0;
 
   constructor() {

@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { after, describe, test } from 'node:test';
 import { ReplyDirectory } from '../../../node/broker/front-end/reply-to.ts';
 import { startBroker, type TestScope } from '../../support/broker/broker.ts';
-import { roomyHolder } from '../../support/limits.ts';
+import { NO_TIME, roomyHolder } from '../../support/limits.ts';
 import { FakeConsumer } from '../../support/queues/test-bench.ts';
 import type { RawChannel } from '../../support/raw-client/channel.ts';
 
@@ -127,7 +127,7 @@ describe('direct reply-to', { concurrency: true }, () => {
 
   test('[127] a reply to the address of another Warren cluster is no error', async (t) => {
     const node = { nodeId: randomBytes(16).toString('hex'), senderTo: () => null };
-    const { address } = new ReplyDirectory(randomBytes, node).add(new FakeConsumer(), 1, roomyHolder());
+    const { address } = new ReplyDirectory(NO_TIME, randomBytes, node).add(new FakeConsumer(), 1, roomyHolder());
     const server = await broker.channel(t);
     await server.call('confirm.select');
     await server.publishConfirmed(1, { routingKey: address, body: 'answer' });
