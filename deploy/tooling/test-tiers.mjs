@@ -22,6 +22,7 @@ export const nightlyTests = [
 
   // Large loads and many starts. Kept: other files of the same folders, and the part `simulation`.
   'limits/backlog',
+  'limits/busy-workers',
   'limits/greedy-tenant-queues',
   'limits/large-messages',
   'limits/misbehaving',
