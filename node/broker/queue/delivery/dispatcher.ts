@@ -30,8 +30,6 @@ import { DeliveryThrottle } from './throttle.ts';
 
 /** Maximum number of deliveries in one dispatch. The rest follows in the next turn. */
 const DELIVERIES_PER_TURN_MAX = 4096;
-/** The pause after which a consumer asks again for a large message. */
-const LARGE_RETRY_MS = 1000;
 
 export interface DispatchedQueue extends Queue {
   readonly contents: Contents;
@@ -62,8 +60,6 @@ export class Dispatcher {
   large: LargeDeliveries | null = null;
   /** The consumer for which a message is being taken. Null for basic.get. */
   private taker: QueueConsumer | null = null;
-  /** The time at which the consumers that were refused a large message may try again. 0 if there are none. */
-  private limitedUntilMs = 0;
   private isDispatching = false;
   private handOverMs = 0; // time of this dispatch; an integer, so storing it allocates nothing
 
@@ -112,7 +108,7 @@ export class Dispatcher {
   /** Returns whether a consumer would get a ready message now, apart from its credit and its flow. */
   wouldServe(consumer: QueueConsumer): boolean {
     if (!this.scheduler.isActive(consumer) || consumer.unsettledCount >= consumer.unsettledMax) return false;
-    if (this.waitsForOtherHolders() || !this.isOpenFor(false)) return false;
+    if (this.waitsForOtherHolders() || !this.isOpenFor(false) || this.large?.isLateFor(consumer)) return false;
     return this.crashSuspects?.admits(consumer.request.description.connectionName) !== false;
   }
 
@@ -210,7 +206,7 @@ export class Dispatcher {
   reviewLarge(): void {
     const { large, queue } = this;
     if (large === null || large.next === null) return;
-    const isWanted = large.state === 'none' || queue.waiters.hasGets || this.scheduler.isAnyFree;
+    const isWanted = queue.waiters.hasGets || this.scheduler.isAnyFree || large.awaitsCredit;
     const hasLeft = large.next.storeState === StoreState.settled || this.contents.lanes.bytes < large.next.bodyBytes;
     if (isWanted && !hasLeft) return;
     large.forget();
@@ -235,7 +231,6 @@ export class Dispatcher {
       return false;
     const { scheduler, contents, throttle, crashSuspects } = this;
     crashSuspects?.advance();
-    if (this.limitedUntilMs !== 0) this.reviewLimits();
     if (this.waitsForOtherHolders()) return true;
     const { boundPlanner } = contents;
     if (boundPlanner !== null && contents.lanes.count > 0 && !boundPlanner.mayDeliver) return false;
@@ -244,8 +239,10 @@ export class Dispatcher {
     for (; count < DELIVERIES_PER_TURN_MAX; count++) {
       // Checked first, because `peek` changes the order of consumers.
       if (contents.lanes.count === 0 || contents.groups?.hasNext === false) break;
-      const consumer = throttle === null ? scheduler.peek() : this.admitted(throttle);
-      if (consumer === null) break;
+      const first = throttle === null ? scheduler.peek() : this.admitted(throttle);
+      if (first === null) break;
+      const refused = this.large?.next ?? null;
+      const consumer = refused === null ? first : this.large!.takerFor(first, throttle?.isFull === true);
       if (!this.mayHoldMore(consumer)) {
         this.openShareWait().stop(consumer);
         continue;
@@ -256,10 +253,9 @@ export class Dispatcher {
       }
       const item = this.take(consumer, crashSuspects);
       if (item === null) {
-        // A consumer without unacknowledged deliveries may get a large message that this one has been refused.
-        if (consumer.unsettledCount === 0 || !this.large?.next || this.large.admits(this.large.next, consumer)) break;
-        this.limit(consumer);
-        continue;
+        // An idle consumer may get a large message that this one has just been refused.
+        if (refused === null && this.large?.next) continue;
+        break;
       }
       throttle?.onDelivery();
       const giveBack = this.lend(item);
@@ -300,26 +296,6 @@ export class Dispatcher {
   /** Joins or leaves the line for the account. Call it at the end of a turn. */
   reviewShare(): void {
     if (this.shareWait !== null || this.contents.share.refusedCount !== Infinity) this.openShareWait().endTurn();
-  }
-
-  /** The consumer goes on with as many deliveries as it has. */
-  private limit(consumer: QueueConsumer): void {
-    consumer.unsettledMax = consumer.unsettledCount;
-    this.scheduler.update(consumer);
-    this.limitedUntilMs ||= Math.ceil(this.context.clock.monotonicMs()) + LARGE_RETRY_MS;
-    this.timers.wakeAt(this.limitedUntilMs);
-  }
-
-  private reviewLimits(): void {
-    if (this.context.clock.monotonicMs() < this.limitedUntilMs) {
-      this.timers.wakeAt(this.limitedUntilMs);
-      return;
-    }
-    this.limitedUntilMs = 0;
-    for (const consumer of this.scheduler.all()) {
-      consumer.unsettledMax = consumer.prefetchMax;
-      if (this.scheduler.update(consumer) || consumer.isWatching) this.queue.wake();
-    }
   }
 
   /**
