@@ -222,7 +222,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     const waysIn = { sessionExchange, checksIndirectTopics };
     router.matches.rights = rights;
     const hashSeed = random(4).readUInt32BE(0);
-    const replies = new ReplyDirectory(random, parts.remote?.repliesOf(nodeId) ?? null);
+    const replies = new ReplyDirectory({ clock, deadlines }, random, parts.remote?.repliesOf(nodeId) ?? null);
     this.replies = replies;
     this.topology = new Topology(metadata.view, {
       nodeId,
@@ -271,6 +271,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       owner,
       deadlines,
       firstReads: new FirstReads(),
+      dueLine: new Set(),
       hashSeed,
       streamReads: new ReadBudget(lender, this.transit, turn),
       output: this.output,
@@ -352,7 +353,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       pausedMsSince: (sinceMs) => pausedMs(clock, sinceMs),
       findQueue: (queueId) => this.leaderSideOf(queueId),
       nextHolderId: () => this.nextHolderId(),
-      onReply: (message) => this.replies.deliver(message),
+      onReply: (message, sender) => this.replies.deliver(message, sender),
       nameOf: (nodeId) => nodeNameOf(metadata.view, nodeId),
       isDown: (nodeId) => metadata.view.get('nodes', nodeId)?.isUp === false,
       isOnlySilent: (nodeId) => isOnlySilent(metadata.view, nodeId),

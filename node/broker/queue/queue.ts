@@ -321,6 +321,14 @@ export type WorkStatus = {
   /** What stops or slows the deliveries of the whole queue. */
   readonly heldBy: 'paused' | 'rate' | 'max-unacked' | 'set-aside' | 'regrouping' | 'crashes' | null;
   readonly asideLimit?: AsideLimit;
+  /** Only while consumers get less than their prefetch or credit, because the account has no room. */
+  readonly consumerShare?: AsideLimit & StoppedConsumers;
+};
+
+export type StoppedConsumers = {
+  readonly consumerCount: number;
+  /** The one that has waited longest. */
+  readonly first: { readonly tag: string; readonly connection: string; readonly unsettled: number };
 };
 
 /** The group with the most messages that wait for a slot. */
@@ -362,7 +370,7 @@ export interface ConsumerStatus {
   readonly isExclusive: boolean;
   readonly isActive: boolean;
   readonly priority: number;
-  /** That of the request, or a lower limit of the broker while that stops the consumer. */
+  /** That of the request, or the implicit one of the queue's type while that stops the consumer. */
   readonly prefetch: number;
   /** The remaining credit; null if the client does not use credit. */
   readonly credit: number | null;
@@ -406,12 +414,12 @@ export interface Queue {
   readonly hasLeaderEnded?: boolean;
   /** On a node without a majority: true if consumers get nothing here, but might on other nodes. */
   readonly waitsForNodes?: boolean;
-  /** True while the queue does not answer this node's publishes (rule stalled-queue). */
-  readonly isStalled?: boolean;
+  /** Set while the queue does not answer this node's publishes (rule stalled-queue). It is `slow` if nothing has failed. */
+  readonly stall?: 'slow' | 'stalled' | null;
   /** The size of the publishes that this node has sent to the leader, and that have no answer. */
   readonly unansweredBytes?: number;
-  /** True if the queue takes every publish, and passes it on to a queue that is stalled. */
-  readonly relaysToStalled?: boolean;
+  /** If the queue takes every publish and passes it on: the `stall` of the queue that gets it. */
+  readonly relayStall?: 'slow' | 'stalled' | null;
   /** For `storeTogether`. Null or absent unless every publish so far is in this log, and a settle reaches it at once. */
   readonly localLog?: TiedLog | null;
 
