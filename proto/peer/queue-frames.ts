@@ -112,6 +112,13 @@ export type QueueQuestion = (typeof QueueQuestion)[keyof typeof QueueQuestion];
  */
 export const REPLY_QUEUE_ID = 0;
 
+/**
+ * The answers to a direct reply. The node of the client follows each `pause` with a `resume` for the same reply. Each answer
+ * implies that the reply has arrived, so a node that knows only the first one may take the others for it.
+ */
+export const ReplyOutcome = { arrived: 1, pause: 6, resume: 7 } as const;
+export type ReplyOutcome = (typeof ReplyOutcome)[keyof typeof ReplyOutcome];
+
 /** The identity of a message (rule message-identity). */
 export interface HeldMessage {
   readonly epoch: number;

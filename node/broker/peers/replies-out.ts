@@ -5,7 +5,7 @@
  */
 import { RingQueue } from '../../../proto/base/collections/ring-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import { REPLY_QUEUE_ID } from '../../../proto/peer/queue-frames.ts';
+import { REPLY_QUEUE_ID, ReplyOutcome } from '../../../proto/peer/queue-frames.ts';
 import type { AlarmBoard } from '../alarms/alarm-board.ts';
 import { Claim } from '../base/claim.ts';
 import { Share } from '../base/shares.ts';
@@ -13,13 +13,6 @@ import type { Carrier } from '../calls/carrier.ts';
 import { type Pausable, type PausedSenders, resumeAll, type SendReply } from '../front-end/reply-to.ts';
 import type { RemoteLeader } from '../proxy/remote-leader.ts';
 import { SMALL_HOLDER_BYTES } from '../proxy/waiting-memory.ts';
-
-/**
- * The answers to a reply. The node of the client follows each `pause` with a `resume` for the same reply. Each answer
- * implies that the reply has arrived, so a node that knows only the first one may take the others for it.
- */
-export const ReplyOutcome = { arrived: 1, pause: 6, resume: 7 } as const;
-export type ReplyOutcome = (typeof ReplyOutcome)[keyof typeof ReplyOutcome];
 
 interface RepliesContext {
   readonly alarms: AlarmBoard;

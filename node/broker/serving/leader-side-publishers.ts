@@ -5,9 +5,8 @@
  * Source: replication rules last-sequence, publisher-id and repeat-in-order.
  */
 import type { Message } from '../../../proto/entry/message.ts';
-import { REPLY_QUEUE_ID } from '../../../proto/peer/queue-frames.ts';
+import { REPLY_QUEUE_ID, ReplyOutcome } from '../../../proto/peer/queue-frames.ts';
 import type { Pausable } from '../front-end/reply-to.ts';
-import { ReplyOutcome } from '../peers/replies-out.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import { PublishOutcome } from '../queue/queue.ts';
 import type { ClientNode } from './client-node.ts';
