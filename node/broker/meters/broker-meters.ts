@@ -45,6 +45,8 @@ export class BrokerMeters {
   uncheckedKeyCount = 0;
   /** The rests of groups that queues have forgotten before their end. */
   forgottenRestCount = 0;
+  /** The messages that were ready before their delivery time, because the feature flag was disabled. */
+  unscheduledCount = 0;
 
   /** Returns the meters that a queue updates. The meters of an internal queue are not reported. */
   ofQueue(queue: QueueDefinition): QueueTypeMeters {

@@ -82,7 +82,7 @@ function behindDisk(jobs: Jobs): Jobs {
   return jobs;
 }
 
-test('only a future time delays a message, and only with the feature', () => {
+test('only a future time delays a message', () => {
   const timeMs = new Jobs().clock.wallMs() + 5000;
   const cases: readonly [FieldValue, boolean][] = [
     [{ t: 'l', v: timeMs }, true],
@@ -105,9 +105,14 @@ test('only a future time delays a message, and only with the feature', () => {
     assert.deepEqual(jobs.pass(4999).counts, isDelayed ? [0, 1] : [1, 0], JSON.stringify(value));
     assert.equal(jobs.publisher.outcomes.get(1), PublishOutcome.accepted);
   }
+});
+
+test('without the feature, a scheduled message is ready at once. That is counted, and logged once', () => {
   const old = new Jobs();
   old.missingFeature = 'scheduled_messages';
-  assert.deepEqual(old.plan('a', 5000).counts, [1, 0]);
+  assert.deepEqual(old.plan('a b', 5000).plan('past', -1).counts, [3, 0]);
+  assert.equal(old.meters.unscheduledCount, 2);
+  assert.match(old.owner.notes.join('\n'), /^a message is ready before .* flag scheduled_messages: [^\n]*$/);
 });
 
 test('due messages overtake the backlog and all priorities, by due time and then by arrival', () => {

@@ -5,6 +5,7 @@
  * A replicated queue gets its positions from the log. A message that may not be delivered before its commit waits in
  * `readyAfterCommit`.
  */
+import { needsFeature } from '../../../../cluster/metadata/features.ts';
 import type { Message } from '../../../../proto/entry/message.ts';
 import { partEntryCount } from '../../../../proto/entry/part-entry.ts';
 import { QueuedMessage, StoreState } from '../../../../proto/entry/queued-message.ts';
@@ -31,6 +32,8 @@ import type { LengthLimits } from './length-limits.ts';
 
 /** A larger message pauses its publisher while the disk is behind, even in an idle queue: the next may go to another one. */
 const PAUSING_BYTES = 64 * 1024;
+/** The log names the first message that cannot be scheduled, and then one of this many. */
+const UNSCHEDULED_PER_NOTE = 10_000;
 
 /** The persistent messages of a queue, wherever they wait. */
 export class PersistentSum {
@@ -174,7 +177,12 @@ export class Intake {
     if (dueMs === 0 || dueMs <= this.context.clock.wallMs()) return false;
     const { definition } = this.queue;
     if (isExemptFromWork(definition) || isLinkQueue(definition)) return false;
-    return this.context.cluster.hasFeature('scheduled_messages');
+    if (this.context.cluster.hasFeature('scheduled_messages')) return true;
+    if (this.context.meters.unscheduledCount++ % UNSCHEDULED_PER_NOTE === 0) {
+      const text = `a message is ready before its x-opt-delivery-time, which ${needsFeature('scheduled_messages')}`;
+      this.context.owner.note(this.queue, text);
+    }
+    return false;
   }
 
   /**

@@ -41,6 +41,7 @@ export function globalMetrics({ broker, config }: MetricSources, totals: Totals)
       broker.meters.uncheckedKeyCount,
     ),
     counter('warren_forgotten_rests_total', 'Groups that may exceed their rate once', broker.meters.forgottenRestCount),
+    counter('warren_unscheduled_messages_total', 'Messages ready before their time', broker.meters.unscheduledCount),
     ...publishMetrics(broker.meters, totals),
     ...deliveryMetrics(broker.meters, totals, config.values.sessionQueueType),
     ...DEATH_REASONS.map((reason) => deathMetric(broker.meters, reason)),
