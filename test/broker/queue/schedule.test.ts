@@ -111,7 +111,7 @@ test('without the feature, a scheduled message is ready at once. That is counted
   const old = new Jobs();
   old.missingFeature = 'scheduled_messages';
   assert.deepEqual(old.plan('a b', 5000).plan('past', -1).counts, [3, 0]);
-  assert.equal(old.meters.unscheduledCount, 2);
+  assert.equal(old.context.meters.unscheduledCount, 2);
   assert.match(old.owner.notes.join('\n'), /^a message is ready before .* flag scheduled_messages: [^\n]*$/);
 });
 
