@@ -108,7 +108,8 @@ const OPTIONS = {
     of: ['quorum'],
     setBy: ['argument', 'policy'],
     form: { label: 'Dead letter strategy', hint: 'at-most-once, at-least-once' },
-    meaning: '`at-most-once` (default), or `at-least-once` to keep dead letters until a queue has them',
+    meaning:
+      '`at-least-once` keeps a dead letter until a queue has it, and `at-most-once` drops it. By default, it [waits while there is room](../getting-started/dead-letters.md#when-a-dead-letter-waits)',
   },
   'delivery-limit': {
     kind: 'number',

@@ -132,6 +132,15 @@ groups:
           summary: Node {{ $labels.instance }} drops messages that match no queue.
           description: Check the bindings with warrenctl explain route.
 
+      - alert: WarrenDeadLettersWait
+        expr: warren_queue_dead_letters_wait_seconds >= 3600
+        labels: { severity: warning }
+        annotations:
+          summary: Dead letters on {{ $labels.instance }} have waited for an hour.
+          description: >-
+            Run warrenctl explain cluster. Give them a queue with room, or drop them with the policy key
+            dead-letter-strategy set to at-most-once.
+
       - alert: WarrenDeadLettersLost
         expr: increase(warren_queue_dead_letters_lost_total[5m]) > 0
         labels: { severity: warning }

@@ -28,6 +28,9 @@ export const ReplyCode = {
 } as const;
 export type ReplyCode = (typeof ReplyCode)[keyof typeof ReplyCode];
 
+/** The text of a basic.return whose way ends in an exchange without a binding. Only clients that ask for it get it. */
+export const NO_BINDING_TEXT = 'NO_ROUTE - no binding';
+
 const replyCodeNames: ReadonlyMap<number, string> = new Map([
   [ReplyCode.contentTooLarge, 'CONTENT_TOO_LARGE'],
   [ReplyCode.noRoute, 'NO_ROUTE'],

@@ -39,6 +39,7 @@ const hours = [
   ['warren_commit_duration_seconds_bucket', '0+100x60', '0+100x60', 'le="+Inf"'],
   ['warren_throttled_publishers', '0x55 1x4', '1x60', 'reason="flow"'],
   ['rabbitmq_global_messages_unroutable_dropped_total', '5x60', '0+1x60'],
+  ['warren_queue_dead_letters_wait_seconds', '0+50x60', '3000+60x60'],
   ['warren_queue_dead_letters_lost_total', '5x60', '0+1x60'],
   ...DROP_NAMES.map((name) => [`warren_queue_dropped_${name}_total`, '5x60', '0+1x60'] as const),
   ['rabbitmq_auth_attempts_failed_total', '0+1x60', '0+60x60'],

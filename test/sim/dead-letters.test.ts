@@ -217,7 +217,7 @@ test('waiting dead letters outlast a cleared policy, the deletion of their targe
   await replaceTarget(life);
   life.leader.kill();
   await life.world.live(5000);
-  assert.equal(life.reader(life.leader).queue.status().deadLetters, 50);
+  assert.equal(life.reader(life.leader).queue.status().strandedLetters, 50);
   life.world.setPolicy({ ...QUORUM, policy: REJECTED_TO_DEAD });
   await assertArrived(life, 50);
 });
@@ -331,3 +331,50 @@ test('8,000 letters for 150 queues whose node restarts are read about once', asy
   const reads = source.counters.diskReads - diskReads;
   assert.ok(reads <= 2 * 8000, `${reads} reads`);
 });
+
+/** Asks through a node that does not lead the source. */
+async function countsOf(life: Backlog): Promise<unknown> {
+  const { queue } = life.reader(life.others[0]!);
+  const replies: unknown[] = [];
+  queue.counts({ onQueueReply: (_queue, _token, reply) => void replies.push(reply) }, 1);
+  await life.until(() => replies.length > 0);
+  return replies[0];
+}
+
+const FULL_DEAD = { ...QUORUM, name: 'dead', policy: { 'max-length': 0, overflow: 'reject-publish' } };
+
+for (const [lack, plan, event] of [
+  ['a route', QUORUM, 'a failover'],
+  ['a route', MIRRORED, 'a power loss of all nodes'],
+  ['room on another node', MIRRORED, 'a failover'],
+  ['room on another node', QUORUM, 'a power loss of all nodes'],
+] as const) {
+  test(`without a strategy, rejected jobs that lack ${lack} stay unseen and bounded after ${event}, and then arrive`, async () => {
+    const policy = { ...plan.policy, ...REJECTED_TO_DEAD, 'max-length': 20 };
+    const life = await Backlog.begin({ ...plan, policy }, 1, 3, false);
+    if (lack !== 'a route') await life.declare(FULL_DEAD, life.nodes[1]!);
+    const slow = await life.read(life.nodes[2]!, 1); // its job returns in front of the letters
+    slow.cancel();
+    await life.world.live(100);
+    await life.fill(20);
+    (await rejectAll(life, 20)).close();
+    await life.fill(5);
+    (await rejectAll(life, 5)).close();
+    slow.close();
+    await life.fill(19);
+    await life.world.live(2000);
+    await events[event]!(life);
+    await life.start();
+    await life.world.live(1000);
+    assert.deepEqual(await countsOf(life), { type: 'counts', counts: { ready: 20, unsettled: 0, consumers: 0 } });
+    const { strandedLetters, deadLettersWaitedMs } = life.reader(life.leader).queue.status();
+    assert.ok(strandedLetters === 20 && deadLettersWaitedMs! >= 7000, `${strandedLetters}, ${deadLettersWaitedMs} ms`);
+    if (lack === 'a route') await life.declare(deadPlan(), life.nodes[1]!);
+    else life.world.setPolicy({ ...FULL_DEAD, policy: { 'max-length': 100 } });
+    const { bodies } = await life.read(life.nodes[2]!, 20, 'dead');
+    assert.deepEqual(
+      bodies,
+      Array.from({ length: 20 }, (_, i) => `${i + 1}`),
+    );
+  });
+}

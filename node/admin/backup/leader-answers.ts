@@ -78,7 +78,11 @@ export async function answerAsLeader(
   const count = contents.waitingCount + queue.unsettledCount + (contents.readyAfterCommit?.count ?? 0);
   let attempts = 0;
   while (attempts < ATTEMPTS_MAX && contents.intake.duplicates.knows(question.backupId + attempts, 1)) attempts++;
-  return { count, transientCount: count - contents.persistent.count, attempts };
+  return {
+    count,
+    transientCount: count + contents.pendingDeadLetters.stranded.count - contents.persistent.count,
+    attempts,
+  };
 }
 
 /**
@@ -110,6 +114,8 @@ async function sliceOf(
     let bytes = 0;
     for (const item of [...moved, ...slice.items].sort(byPosition)) {
       if (!item.isPersistent || item.position === items.at(-1)?.position) continue;
+      // A restore would make it ready, and consumers would get all that they have ever rejected.
+      if (queue?.contents.pendingDeadLetters.leadsNowhere(item) === true) continue;
       if (items.length === MERGED_COUNT_MAX || bytes >= MERGED_BYTES_MAX) {
         cursors[lane] = item.position;
         break;

@@ -16,6 +16,7 @@ const COLUMNS = [
   'messages_unacknowledged',
   'messages_delayed',
   'messages_dlx',
+  'messages_dlx_stranded',
   'consumers',
   'total_published',
   'total_returned',
@@ -42,7 +43,12 @@ export async function countLoss(view: MetadataView, survey: ClusterSurvey, step:
   const ofFirst = (column: string): number => sumOf(rows.slice(0, 1), column);
   const unsettled = ofFirst('messages_unacknowledged');
   const [consumers, deadLetters] = [ofFirst('consumers'), ofFirst('messages_dlx')];
-  const counts = { ready: ofFirst('messages') - unsettled, unsettled, consumers, deadLetters };
+  const counts = {
+    ready: ofFirst('messages') - unsettled,
+    unsettled,
+    consumers,
+    deadLetters: deadLetters - ofFirst('messages_dlx_stranded'),
+  };
   const unmet = step.conditions && queues[0] && removalRefusal(queues[0], step.conditions, counts);
   if (unmet) throw unmet;
   const isPurge = step.type === 'purge-queue';
@@ -50,7 +56,7 @@ export async function countLoss(view: MetadataView, survey: ClusterSurvey, step:
   const leaders = queues.map(({ id, epoch, leader }) => [id, epoch, view.get('nodes', leader)?.incarnation]);
   const mark = hash('sha256', JSON.stringify([arrivedCount, leaders])).slice(0, 16);
   const unknownCount = rows.filter((row) => row['state'] === 'down' || row['total_published'] === null).length;
-  const count = isPurge ? counts.ready + deadLetters : sumOf(rows, 'messages');
+  const count = isPurge ? counts.ready + deadLetters : sumOf(rows, 'messages') + sumOf(rows, 'messages_dlx_stranded');
   return { queues, rows, count, unknownCount, arrivedCount, mark };
 }
 

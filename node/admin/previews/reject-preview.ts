@@ -5,10 +5,13 @@ import { Slices } from '../../base/slices.ts';
 import { count, names } from '../../base/words.ts';
 import { notFound } from '../../broker/base/names.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
+import { endsUnbound, isPassedOver } from '../../broker/topology/forwarding-rule.ts';
+import type { Vhost } from '../../broker/topology/vhost.ts';
 import type { Actor } from '../actor.ts';
 import { messageWith } from '../explain/explain-operations.ts';
 import { walkDeadLetter } from '../explain/route/dead-letter-walk.ts';
 import { storingSteps } from '../explain/route/route-walk.ts';
+import type { RouteWalk } from '../explain/walk-types.ts';
 import { propertiesOf } from '../messages/content.ts';
 import { checkGet, GET_COUNT_MAX } from '../messages/getter.ts';
 import { ALL_MESSAGES } from '../messages/message-operations.ts';
@@ -30,6 +33,8 @@ export async function previewRejection(
   const request = { queue, selection: ALL_MESSAGES, from: null, offset: 0, count: GET_COUNT_MAX, bodyBytesMax: 0 };
   const slices = new Slices();
   const unrouted: string[] = [];
+  /** The unrouted ones that the bindings decline. */
+  let passedCount = 0;
   const byTarget = new Map<LiveQueue, Sized[]>();
   const isDown = new Map<LiveQueue, boolean>();
   let [examined, pages] = [0, 0];
@@ -57,8 +62,10 @@ export async function previewRejection(
           message,
           queues: dead?.walk.queues.flatMap((name) => vhost.queues.get(name)?.queue ?? []) ?? [],
         };
-        if (!dead?.walk.queues.length) unrouted.push(dead?.routingKey ?? '');
-        else if (letter.queues.every(mayRefuse))
+        if (!dead?.walk.queues.length) {
+          unrouted.push(dead?.routingKey ?? '');
+          if (dead !== null && isDeclined(vhost, source, dead.walk)) passedCount++;
+        } else if (letter.queues.every(mayRefuse))
           for (const target of letter.queues) byTarget.getOrInsert(target, []).push(letter);
       }
       await slices.pause();
@@ -66,8 +73,8 @@ export async function previewRejection(
     examined += ready.length;
     cursor = page.next;
   } while (cursor !== null && examined < countMax && ++pages < PAGES_MAX);
-  const { deadLetterExchange: exchange, isDeadLetterKept, groups } = source.settings;
-  const isKept = exchange !== null && isDeadLetterKept;
+  const { deadLetterExchange: exchange, deadLetterStrategy: strategy, groups } = source.settings;
+  const isDropping = exchange === null || strategy === 'at-most-once';
   const why =
     exchange === null
       ? 'the queue has no dead-letter exchange'
@@ -76,27 +83,38 @@ export async function previewRejection(
         : `exchange '${exchange}' does not exist`;
   const refused = await refusedLetters(byTarget, objects);
   const full = [...new Set(refused.flatMap(({ queues }) => queues.map(({ definition }) => definition.name)))];
+  const declinedCount = strategy === null ? passedCount : 0;
+  const whyFull =
+    full.length === 1 ? `queue '${full[0]}' is full` : `${full.length} queues are full: ${names(full, NAMES_MAX)}`;
   const causes = [
-    [unrouted.length, why],
-    [
-      refused.length,
-      full.length === 1 ? `queue '${full[0]}' is full` : `${full.length} queues are full: ${names(full, NAMES_MAX)}`,
-    ],
-  ] as const;
+    { length: unrouted.length - declinedCount, why, isLost: isDropping },
+    { length: declinedCount, why, isLost: true },
+    { length: refused.length, why: whyFull, isLost: isDropping },
+  ].filter(({ length }) => length > 0);
   const failed = unrouted.length + refused.length;
-  const [fate, code, verb] = isKept ? [warning, 'waits', 'wait'] : [problem, 'unroutable', 'be lost'];
+  const wait = strategy === null ? 'wait while there is room' : 'wait';
   const [which, will] = groups === null ? ['next', 'will'] : ['first', 'would'];
   const effects = [
-    ...causes.map(
-      ([length, why]) => length > 0 && fate(code, `${count(length, 'message')} ${will} ${verb}, because ${why}.`),
-    ),
+    ...causes.map(({ length, why, isLost }) => {
+      const [fate, code, verb] = isLost ? [problem, 'unroutable', 'be lost'] : [warning, 'waits', wait];
+      return fate(code, `${count(length, 'message')} ${will} ${verb}, because ${why}.`);
+    }),
     groups !== null &&
       examined > 0 &&
       problem('unknown', 'The queue has groups, so it is unknown which messages a get takes.'),
     pages === PAGES_MAX && problem('unknown', 'Further messages were not checked.'),
   ];
   const summary = `${examined - failed} of the ${which} ${count(examined, 'message')} ${will} reach a queue as dead letters.`;
-  return previewOf({ summary, effects, dropped_messages: isKept ? 0 : failed }, { slices, survey: objects.survey() });
+  return previewOf(
+    { summary, effects, dropped_messages: isDropping ? failed : declinedCount },
+    { slices, survey: objects.survey() },
+  );
+}
+
+function isDeclined(vhost: Vhost, { settings }: LiveQueue, { steps }: RouteWalk): boolean {
+  const reached = steps.flatMap(({ exchange }) => vhost.exchanges.get(exchange) ?? []);
+  const isUnbound = reached.length === 0 || endsUnbound(vhost, reached);
+  return isPassedOver({ hasOwnKey: settings.deadLetterRoutingKey === null, isUnbound });
 }
 
 /** Returns the dead letters for which none of their queues has room. */

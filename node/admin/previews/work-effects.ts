@@ -68,15 +68,20 @@ export function workEffects(
     add('warning', 'delivery-limit', `${subject} ${fate}.`);
   }
   const waiting = Number(contents['messages_dlx']);
-  if (waiting > 0 && isChanged('deadLetterExchange') && after.deadLetterExchange === null) {
+  if (isChanged('deadLetterStrategy') && after.deadLetterStrategy === 'at-most-once') {
+    const also =
+      waiting > 0 ? ` That includes those of the ${waiting} waiting ones that have no route or a full target.` : '';
+    if (waiting > 0 || before.deadLetterExchange !== null)
+      add(waiting > 0 ? 'problem' : 'warning', 'at-most-once', `Drops the dead letters that no queue takes.${also}`);
+  } else if (waiting > 0 && isChanged('deadLetterExchange') && after.deadLetterExchange === null) {
     add(
       'warning',
       'letters-stay',
       `Keeps ${count(waiting, 'waiting dead letter')} until it has a dead-letter exchange again.`,
     );
-  } else if (before.isDeadLetterKept && !after.isDeadLetterKept) {
+  } else if (before.deadLetterStrategy === 'at-least-once' && after.deadLetterStrategy === null) {
     const kept = waiting > 0 ? ` It keeps the ${waiting} that already wait.` : '';
-    add('warning', 'at-most-once', `Drops new dead letters that no queue takes.${kept}`);
+    add('warning', 'while-room', `Keeps new dead letters that no queue takes only while there is room.${kept}`);
   }
   if (isChanged('groups') && groups !== null) {
     add('note', 'groups', groupsText(groups));

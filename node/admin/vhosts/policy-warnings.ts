@@ -43,7 +43,8 @@ function noDeadLetters({ vhost, definition }: PolicyDefinition, view: MetadataVi
   }
   const [kind, name] = exchange === '' ? (['queue', key] as const) : (['exchange', exchange] as const);
   if (typeof name !== 'string' || view.get(`${kind}s`, rowKey(vhost, name)) !== null) return [];
-  return [`the messages over delivery-limit are deleted until you declare the ${kind} '${name}'`];
+  const fate = definition['dead-letter-strategy'] === 'at-most-once' ? 'are deleted' : 'reach no queue';
+  return [`the messages over delivery-limit ${fate} until you declare the ${kind} '${name}'`];
 }
 
 function unknownNodes({ definition }: PolicyDefinition, view: MetadataView): string[] {

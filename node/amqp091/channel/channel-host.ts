@@ -20,6 +20,8 @@ export interface ClientCapabilities {
   readonly authenticationFailureClose: boolean;
   /** The client is a shovel, which repeats each message that gets a nack. So its duplicates are confirmed. */
   readonly confirmedDuplicates: boolean;
+  /** The client is a link of Warren, which asks for `NO_BINDING_TEXT`. */
+  readonly unboundReturns: boolean;
 }
 
 export interface ChannelHost {

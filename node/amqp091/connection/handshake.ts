@@ -229,6 +229,7 @@ function capabilitiesOf(properties: FieldTable): ClientCapabilities {
     consumerCancelNotify: can('consumer_cancel_notify'),
     connectionBlocked: can('connection.blocked'),
     authenticationFailureClose: can('authentication_failure_close'),
+    unboundReturns: can('unbound_returns'),
     // RabbitMQ's shovels are known only by the name of their connection.
     confirmedDuplicates: can('confirmed_duplicates') || (name?.t === 'S' && name.v.startsWith('Shovel ')),
   };

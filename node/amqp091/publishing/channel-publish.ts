@@ -9,7 +9,7 @@
  */
 
 import { membersOf } from '../../../cluster/metadata/members.ts';
-import { AmqpError, ReplyCode } from '../../../proto/amqp091/errors.ts';
+import { AmqpError, NO_BINDING_TEXT, ReplyCode } from '../../../proto/amqp091/errors.ts';
 import { decodeMethod } from '../../../proto/amqp091/method-codec.ts';
 import { MethodId } from '../../../proto/amqp091/methods.generated.ts';
 import { ownBytes } from '../../../proto/base/bytes/copy-bytes.ts';
@@ -260,7 +260,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, HolderOwner
     message.ifDuplicate = this.ifDuplicate;
     const result = this.publisher.publish(cached.route, message, ++this.lastToken, cached.isMandatory);
     if (cached.isMandatory && this.publisher.isOnlyKept) this.onUnroutable(message, true);
-    if (result === PublishResult.unroutable) this.onUnroutable(message, cached.isMandatory);
+    if (result === PublishResult.unroutable) this.onUnroutable(message, cached.isMandatory, cached.route);
     else if (result === PublishResult.rejected && this.publisher.refusal) {
       throw refusalError(this.publisher.refusal, MethodId.basicPublish);
     }
@@ -305,18 +305,21 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, HolderOwner
     this.channel.host.resumeReading(`confirms:${this.channel.number}`);
   }
 
-  private onUnroutable(message: Message, isMandatory: boolean): void {
+  /** @param route given if the message was routed in this call, as those of links are */
+  private onUnroutable(message: Message, isMandatory: boolean, route: CachedRoute['route'] | null = null): void {
     if (!isMandatory) this.channel.counters.dropped++;
-    else if (this.channel.state === 'open') this.sendReturn(message);
+    else if (this.channel.state === 'open') this.sendReturn(message, route);
   }
 
   /** Sends basic.return with the whole message. It precedes the confirm (behaviours 100, 107). */
-  private sendReturn(message: Message): void {
+  private sendReturn(message: Message, route: CachedRoute['route'] | null): void {
     const { channel } = this;
     const { host } = channel;
     channel.counters.returned++;
     const { exchange, routingKey } = message.address;
-    channel.send({ name: 'basic.return', replyCode: ReplyCode.noRoute, replyText: 'NO_ROUTE', exchange, routingKey });
+    const isUnbound = route !== null && host.capabilities.unboundReturns && this.publisher.endsUnbound(route, message);
+    const replyText = isUnbound ? NO_BINDING_TEXT : 'NO_ROUTE';
+    channel.send({ name: 'basic.return', replyCode: ReplyCode.noRoute, replyText, exchange, routingKey });
     writeMessage(host.outbox, channel.number, host.frameMax, message);
     if (!host.outbox.isFlowOpen) host.pauseReading('output', 'the client does not read what is returned to it');
   }

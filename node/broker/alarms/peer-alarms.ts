@@ -53,6 +53,7 @@ interface WatchedNode extends Readonly<Record<AlarmedResource, boolean>> {
   readonly isRam: boolean;
   readonly reason: string;
   readonly account: DiskAccount;
+  room(): DiskRoom | null;
 }
 
 /** The names of queues by their vhost. */
@@ -72,6 +73,8 @@ export class PeerAlarms implements DeadlineItem {
   deadlineAtMs = 0;
   /** True during any alarm or migration. A field, because every publish reads it. */
   isAny = false;
+  /** The limit of this node's disk alarm. Other nodes do not report theirs, and usually have the same. */
+  diskLimitBytes = 0;
   private readonly context: { readonly nodeId: string; readonly clock: Clock; readonly deadlines: Deadlines };
   private readonly nodes = new Map<string, WatchedNode>();
   /** By the id of the queue. */
@@ -99,7 +102,7 @@ export class PeerAlarms implements DeadlineItem {
     const low = lowOn((resource) => (resource === 'memory' ? memory : disk || !memory))!;
     const reason = nodeId === this.context.nodeId ? low : `${low} on node ${name}`;
     const account = this.nodes.get(nodeId)?.account ?? new DiskAccount(room, check);
-    this.nodes.set(nodeId, { memory, disk, isRam: kind === 'ram', reason, account });
+    this.nodes.set(nodeId, { memory, disk, isRam: kind === 'ram', reason, account, room });
     this.onChange();
   }
 
@@ -157,6 +160,15 @@ export class PeerAlarms implements DeadlineItem {
       return node !== undefined && !node.isRam && bytes < roomOn(node, queue, isMove);
     });
     return fitting.length >= Math.max(2, minInSync);
+  }
+
+  /** Returns whether a disk that stores a queue has its alarm, or less than a quarter of the limit left before it. */
+  isDiskShort(queue: Queue): boolean {
+    const { leader, replication } = queue.definition;
+    return (replication?.inSync ?? [leader]).some((nodeId) => {
+      const node = this.nodes.get(nodeId);
+      return node !== undefined && (node.disk || (node.room()?.bytes ?? Infinity) < this.diskLimitBytes / 4);
+    });
   }
 
   /** Returns whether the disk of this node takes the messages of a queue. */

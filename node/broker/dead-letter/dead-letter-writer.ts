@@ -4,8 +4,13 @@
  *
  * Once letters wait in the line of a target that is stalled, down or blocked, that target gets no more. Further
  * ones go back to their source, which holds them on disk (holds.ts). So does a letter whose target is deleted meanwhile.
- * With the strategy at-least-once, the source also holds a letter that has no route, or that a target refuses. Such a target is
- * asked for room (full-target.ts), and gets the refused letters marked as repeated.
+ *
+ * The source also holds a letter that has no route, or that a target refuses. Such a target is asked for room (full-target.ts),
+ * and gets the refused letters marked as repeated. The strategy of the source decides how long these stranded letters wait:
+ *
+ *   at-least-once   for ever, and they count as messages of the queue
+ *   none            while there is room, and clients do not see them
+ *   at-most-once    not at all
  *
  * An exclusive source may end at any time. So its letters go on into the line, as long as the node has memory to spare.
  */
@@ -24,18 +29,22 @@ import {
   type DeadLetterFlow,
   type DeadLetterSink,
   type Hold,
+  type LetterSums,
+  NO_LETTERS,
   TOO_SMALL,
 } from '../queue/context.ts';
 import type { Queue } from '../queue/queue.ts';
+import { type DeadLetterStrategy, deadLettersRefused } from '../queue/settings/arguments.ts';
+import { UnusableQueue } from '../queue/unusable-queue.ts';
 import { FullTarget } from './full-target.ts';
-import { Holds, type Routes, TargetHold } from './holds.ts';
+import { Holds, type HoldsOwner, type Routes, TargetHold } from './holds.ts';
+import { LOW_DISK, type Loss, NO_TARGET, REFUSED, SHORTAGES } from './losses.ts';
 
 export const RETRY_MS = 1000;
 
 interface Letter {
   readonly dead: DeadLetter;
-  /** True for the strategy at-least-once. */
-  readonly isKept: boolean;
+  readonly strategy: DeadLetterStrategy;
   /** The targets that it was sent to, until they refuse it. They are listed by name, which an heir shares. */
   readonly sent: Map<string, QueueDestination>;
   /** The targets for which the source must hold the letter. */
@@ -49,12 +58,14 @@ export interface WriterOwner {
   readonly isExclusive: boolean;
   /** Returns whether all nodes know requests for room. */
   mayReserve(): boolean;
+  strategy(): DeadLetterStrategy;
+  /** Returns whether a disk that stores the source is about to raise its alarm, or has raised it. */
+  isDiskShort(): boolean;
   routes(): Routes;
-  /** Called if a target refuses a letter that is not kept. */
-  onLost(): void;
+  onLost(cause: Loss): void;
 }
 
-export class DeadLetterWriter implements DeadLetterFlow, LetterSink, DeadlineItem, Flushable {
+export class DeadLetterWriter implements DeadLetterFlow, HoldsOwner, LetterSink, DeadlineItem, Flushable {
   readonly turnStage = TurnStage.queues;
   isDirty = false;
   deadlineIndex = -1;
@@ -70,6 +81,8 @@ export class DeadLetterWriter implements DeadLetterFlow, LetterSink, DeadlineIte
   private readonly changed = new Set<QueueDestination>();
   private hasStalledLine = false;
   private isBlocked = false;
+  /** True if the strategy at-least-once has applied to a letter since the holds were last empty. */
+  private hasKept = false;
   /** Null until the source waits. */
   private source: DeadLetterSink | null = null;
   private lastToken = 0;
@@ -78,7 +91,7 @@ export class DeadLetterWriter implements DeadLetterFlow, LetterSink, DeadlineIte
     this.context = context;
     this.owner = owner;
     this.writer = new QueueWriter(context, this, 'dead-letters');
-    this.holds = new Holds(context.clock, this.roomOf);
+    this.holds = new Holds(context.clock, this);
   }
 
   get isStalled(): boolean {
@@ -86,7 +99,29 @@ export class DeadLetterWriter implements DeadLetterFlow, LetterSink, DeadlineIte
   }
 
   get isHolding(): boolean {
-    return this.isStalled || !this.holds.isEmpty || this.full.size > 0;
+    return this.isStalled || this.holds.count > 0 || this.full.size > 0;
+  }
+
+  /** The strategy for the letters that wait. A policy that is only replaced or cleared does not end at-least-once for them. */
+  private get heldStrategy(): DeadLetterStrategy {
+    return this.owner.strategy() ?? (this.hasKept && this.holds.count > 0 ? 'at-least-once' : null);
+  }
+
+  get stranded(): LetterSums {
+    return this.holds.count === 0 || this.heldStrategy === 'at-least-once' ? NO_LETTERS : this.holds.stranded;
+  }
+
+  get holdsOnlyStranded(): boolean {
+    return !this.isStalled && this.holds.count === this.holds.stranded.count && this.heldStrategy !== 'at-least-once';
+  }
+
+  get isShedding(): boolean {
+    const strategy = this.heldStrategy;
+    return strategy === 'at-most-once' || (strategy === null && this.owner.isDiskShort());
+  }
+
+  get waitedMs(): number {
+    return this.holds.waitedMs;
   }
 
   get isOpen(): boolean {
@@ -108,7 +143,7 @@ export class DeadLetterWriter implements DeadLetterFlow, LetterSink, DeadlineIte
   }
 
   clear(): void {
-    this.holds = new Holds(this.context.clock, this.roomOf);
+    this.holds = new Holds(this.context.clock, this);
     this.reviewAll();
   }
 
@@ -122,16 +157,47 @@ export class DeadLetterWriter implements DeadLetterFlow, LetterSink, DeadlineIte
     return (isStuck && (!this.owner.isExclusive || share.memory.isHalfFull)) || (isPaused && this.isHolding);
   }
 
-  private readonly roomOf = (target: QueueDestination): number => {
+  roomOf(target: QueueDestination): number {
     if (target.isGone) return Number.POSITIVE_INFINITY;
     return this.isStuck(target) ? 0 : (this.full.get(target)?.room ?? Number.POSITIVE_INFINITY);
-  };
+  }
 
-  /** A letter that is not kept does not wait behind those that are, or the former strategy would never end. */
-  private mustWait(target: QueueDestination, { dead, isKept }: Letter): boolean {
+  /** A target that does not answer may have room when it returns, even if it was full before. */
+  strands(targets: readonly QueueDestination[]): boolean {
+    return targets.every((target) => {
+      if (target.isGone || !this.full.has(target)) return target.isGone;
+      const { state, isStalled } = this.writer.lineTo(target);
+      return !isStalled && state !== 'stalled' && state !== 'down';
+    });
+  }
+
+  routes(): Routes {
+    return this.owner.routes();
+  }
+
+  /** Returns the strategy that applies to a letter. One that its queue has refused has no place to wait. */
+  strategyOf({ sink, hold }: DeadLetter): DeadLetterStrategy {
+    if (sink === null) return 'at-most-once';
+    return hold === null ? this.owner.strategy() : this.heldStrategy;
+  }
+
+  /**
+   * Returns why a stranded letter is dropped, or null if it waits.
+   * @param isNew false if the letter has waited already. A limit does not drop it then
+   */
+  lossOf(dead: DeadLetter, cause: Loss, isNew: boolean): Loss | null {
+    const strategy = this.strategyOf(dead);
+    if (strategy !== null) return strategy === 'at-most-once' ? cause : null;
+    if (this.owner.isDiskShort()) return LOW_DISK;
+    const { count, bytes } = this.holds.stranded;
+    const shortage = isNew ? dead.sink!.shortageFor(count + 1, bytes + dead.message.bodyBytes) : null;
+    return shortage && SHORTAGES[shortage];
+  }
+
+  private mustWait(target: QueueDestination, { dead, strategy }: Letter): boolean {
     if (dead.sink === null) return false;
     if (target.isGone) return true;
-    if (!isKept && this.full.has(target)) return this.isStuck(target);
+    if (strategy === 'at-most-once' && this.full.has(target)) return this.isStuck(target);
     return this.holds.hasEarlier(target, dead.hold) || this.roomOf(target) <= 0;
   }
 
@@ -139,8 +205,10 @@ export class DeadLetterWriter implements DeadLetterFlow, LetterSink, DeadlineIte
    * Publishes to the targets. The source is answered when they have answered, which may be inside this call. A letter
    * without a source waits in the lines.
    */
-  send(targets: readonly QueueDestination[], message: Message, dead: DeadLetter, isKept: boolean): void {
-    const letter: Letter = { dead, isKept, sent: new Map(), left: [], wasRefused: false, isLost: false };
+  send(targets: readonly QueueDestination[], message: Message, dead: DeadLetter): void {
+    const strategy = this.strategyOf(dead);
+    const mayWait = strategy !== 'at-most-once';
+    const letter: Letter = { dead, strategy, sent: new Map(), left: [], wasRefused: false, isLost: false };
     const lines: PublishLine[] = [];
     for (const target of targets) {
       if (this.mustWait(target, letter)) {
@@ -148,14 +216,12 @@ export class DeadLetterWriter implements DeadLetterFlow, LetterSink, DeadlineIte
         continue;
       }
       const full = this.full.get(target);
-      if (isKept && full !== undefined) full.room--;
+      if (mayWait && full !== undefined) full.room--;
       letter.sent.set(target.queue.definition.name, target);
       lines.push(this.writer.lineTo(target));
     }
-    if (isKept) {
-      message.sourceId = this.owner.sourceId;
-      message.ifDuplicate = IfDuplicate.staysInSource;
-    }
+    if (mayWait) message.sourceId = this.owner.sourceId;
+    if (strategy === 'at-least-once') message.ifDuplicate = IfDuplicate.staysInSource;
     const token = ++this.lastToken;
     this.underWay.set(token, letter);
     const result = lines.length === 0 ? PublishResult.accepted : this.writer.write(lines, message, token);
@@ -164,13 +230,13 @@ export class DeadLetterWriter implements DeadLetterFlow, LetterSink, DeadlineIte
 
   /** Has the source hold a dead letter until it has a route. @param missing describes that route, for operators */
   holdUnrouted(dead: DeadLetter, missing: string): void {
-    this.hold(dead, this.holds.forRoute(missing, this.owner.routes()), false);
+    this.hold(dead, this.holds.forRoute(dead, missing), false);
   }
 
   afterDeletion(token: number, hasWaited: boolean): 'refuse' | 'wait' | 'end' {
-    const { dead, isKept, sent, left } = this.underWay.get(token)!;
+    const { dead, strategy, sent, left } = this.underWay.get(token)!;
     const others = [...sent.values()].filter(({ isGone }) => !isGone);
-    const isOnlyCopy = isKept && others.length + left.length === 0;
+    const isOnlyCopy = strategy !== 'at-most-once' && others.length + left.length === 0;
     if (!(hasWaited || isOnlyCopy || dead.hold !== null)) return 'end';
     if (dead.sink?.isWaitingFor(dead.token) !== true)
       return dead.sink === null || this.owner.isExclusive ? 'wait' : 'end';
@@ -184,10 +250,14 @@ export class DeadLetterWriter implements DeadLetterFlow, LetterSink, DeadlineIte
     return dead !== undefined && dead.sink !== null && !(dead.sink.isWaitingFor(dead.token) && dead.sink.isWitnessed);
   }
 
-  onRefusedBy({ definition: { name } }: Queue, token: number): void {
+  onRefusedBy(queue: Queue, token: number): void {
+    const { name } = queue.definition;
     const letter = this.underWay.get(token)!;
     const target = letter.sent.get(name)!;
-    if (letter.dead.sink === null || !(letter.isKept || target.isGone)) {
+    // With reject-publish-dlx, the target has made its own dead letter of this one, unless `staysInSource` was set.
+    const isPassedOn = deadLettersRefused(target.queue.settings) && !(target.queue instanceof UnusableQueue);
+    const mayWait = letter.strategy === null ? !isPassedOn : letter.strategy === 'at-least-once';
+    if (letter.dead.sink === null || !(mayWait || target.isGone)) {
       letter.isLost = true;
       return;
     }
@@ -204,18 +274,33 @@ export class DeadLetterWriter implements DeadLetterFlow, LetterSink, DeadlineIte
 
   /** Answers the source after the last answer to a letter. */
   onPublishDone(token: number): void {
-    const { dead, isKept, sent, left, wasRefused, isLost } = this.underWay.get(token)!;
+    const letter = this.underWay.get(token)!;
+    const { dead, sent, left } = letter;
     this.underWay.delete(token);
-    if (isLost) this.owner.onLost();
+    if (letter.isLost) this.owner.onLost(REFUSED);
     if (this.full.size > 0) {
       for (const target of sent.values()) this.full.get(target)?.onTaken(dead.message.bodyBytes);
       for (const target of [...sent.values(), ...left]) if (this.full.has(target)) this.review(target);
     }
     if (left.length === 0) dead.sink?.onDeadLettered(dead.token);
-    else if (dead.sink!.isWaitingFor(dead.token)) {
-      const isPartial = sent.size > 0 || (dead.hold instanceof TargetHold && dead.hold.isPartial);
-      this.hold(dead, this.holds.forTargets({ targets: left, isPartial, isKept }), wasRefused);
+    else if (dead.sink!.isWaitingFor(dead.token)) this.holdForTargets(letter);
+  }
+
+  /** Has the source hold a letter for the targets that lack it, or drops it. */
+  private holdForTargets({ dead, sent, left, wasRefused }: Letter): void {
+    const from = dead.hold instanceof TargetHold ? dead.hold : null;
+    const isDeleted = left.some(({ isGone }) => isGone);
+    // A letter whose target was deleted under way may have another route. It finds that out from its hold.
+    const isJudged = this.strands(left) && (!isDeleted || from?.isStranded === true);
+    const isNew = dead.hold === null || from?.isStranded === false;
+    const loss = isJudged ? this.lossOf(dead, isDeleted ? NO_TARGET : REFUSED, isNew) : null;
+    if (loss === null) {
+      const isPartial = sent.size > 0 || from?.isPartial === true;
+      this.hold(dead, this.holds.forTargets(dead, { targets: left, isPartial }), wasRefused);
+      return;
     }
+    this.owner.onLost(loss);
+    dead.sink!.onDeadLettered(dead.token);
   }
 
   onPublisherFlow(isOpen: boolean): void {
@@ -236,7 +321,7 @@ export class DeadLetterWriter implements DeadLetterFlow, LetterSink, DeadlineIte
   advance(nowMs: number): void {
     if (this.source?.hasHeld !== true && this.full.size === 0) return;
     for (const full of this.full.values()) full.onSecond();
-    const round = this.holds.advance(nowMs, this.owner.routes());
+    const round = this.holds.advance(nowMs);
     if (round !== null) this.source?.onDeadLetterRoom(round);
     for (const target of [...this.holds.awaited.keys(), ...this.full.keys()]) this.review(target);
     this.planRetry();
@@ -256,8 +341,9 @@ export class DeadLetterWriter implements DeadLetterFlow, LetterSink, DeadlineIte
     for (const target of this.changed) {
       this.askForRoom(target);
       this.changed.delete(target);
-      if (this.roomOf(target) <= 0) continue;
-      for (const hold of this.holds.awaited.get(target)?.holds ?? []) this.source!.onDeadLetterRoom(hold);
+      const mayLeave = this.roomOf(target) > 0 || this.isShedding;
+      for (const hold of this.holds.awaited.get(target)?.holds ?? [])
+        if (this.holds.classify(hold) || mayLeave) this.source!.onDeadLetterRoom(hold);
     }
   }
 
@@ -276,6 +362,7 @@ export class DeadLetterWriter implements DeadLetterFlow, LetterSink, DeadlineIte
   }
 
   private hold(dead: DeadLetter, hold: Hold, mayHaveArrived: boolean): void {
+    this.hasKept = this.owner.strategy() === 'at-least-once' || (this.hasKept && this.holds.count > 1);
     this.source = dead.sink!;
     this.source.onDeadLetterHeld(dead.token, hold, mayHaveArrived);
     this.planRetry();

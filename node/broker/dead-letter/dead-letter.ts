@@ -2,10 +2,9 @@
  * Publishes dead letters to the dead-letter exchange of their queue, with x-death (behaviours 131 to 136).
  *
  * The source queue keeps a message until all targets have answered, however long that takes (`DeadLetterWriter`). A
- * repetition after a failover is marked as redelivered. A dead letter is dropped and counted if a target rejects it, if
- * it has no exchange or queue, or if it would cycle for ever. With the strategy at-least-once, it waits in these cases too,
- * as in RabbitMQ. No change of the topology or of a policy drops a letter that already waits: it keeps the strategy with which it
- * began to wait, and waits for a route in any case.
+ * repetition after a failover is marked as redelivered. A letter that reaches no queue waits too, unless a filter has passed it
+ * over (topology/forwarding-rule.ts) or it would cycle for ever. With the strategy at-least-once, it waits even then, as in
+ * RabbitMQ. A letter that already waits is not passed over, because a deployment adds its bindings one by one.
  *
  * If its headers have no room for x-death, the dead letter keeps them, and `Message.deaths` only says whether it has died
  * since its publish or last rejection. If it has, its way is unknown, and it goes only where no cycle can begin.
@@ -20,7 +19,6 @@ import { Address } from '../../../proto/entry/address.ts';
 import { type Message, NO_KEYS } from '../../../proto/entry/message.ts';
 import type { QueueDestination } from '../exchange/binding.ts';
 import type { BrokerMeters } from '../meters/broker-meters.ts';
-import type { DropCause } from '../meters/drops.ts';
 import { type LineOwner, PublishLine } from '../publishing/publish-line.ts';
 import type { QueueWriterContext } from '../publishing/queue-writer.ts';
 import {
@@ -34,28 +32,25 @@ import { withCount } from '../queue/dead-letters/carried-count.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import type { PublishSink, Queue } from '../queue/queue.ts';
 import type { QueueSettings } from '../queue/settings/arguments.ts';
+import { endsUnbound, isPassedOver } from '../topology/forwarding-rule.ts';
 import type { Router } from '../topology/router.ts';
 import type { Topology } from '../topology/topology.ts';
 import { DeadLetterWriter } from './dead-letter-writer.ts';
 import { countDeaths, deathsIn, isAutomaticCycle, withDeath } from './death-headers.ts';
-import { TargetHold } from './holds.ts';
+import { type Routes, TargetHold } from './holds.ts';
+import {
+  CYCLE,
+  LONG_KEY,
+  type Loss,
+  NO_EXCHANGE,
+  NO_MEMORY,
+  NO_QUEUE,
+  NO_ROOM,
+  NO_SETTING,
+  NOT_ROUTED,
+} from './losses.ts';
 
 const SHORT_STRING_BYTES_MAX = 255;
-
-interface Loss extends DropCause {
-  readonly why: string;
-}
-
-const lost = (why: string): Loss => ({ why, text: `dead letters: ${why}`, isIntended: false });
-const NO_EXCHANGE = lost('their exchange does not exist');
-const NO_SETTING = lost('their queue has no dead-letter exchange any more');
-const NO_QUEUE = lost('their exchange has no queue for them');
-const LONG_KEY = lost('the routing key is longer than 255 bytes');
-const NO_ROOM = lost('their headers have no room for x-death');
-const CYCLE = lost('they go round in a circle');
-const REFUSED = lost('a queue that they go to is full, and refuses them');
-const NO_MEMORY = lost('their own queue has refused them, and too many messages wait on this node');
-const NOT_ROUTED = lost('the type of an exchange that they go through is missing on this node, or has failed');
 
 interface DeadCopy {
   readonly message: Message;
@@ -98,7 +93,7 @@ export class DeadLetterPublisher implements DeadLetters {
     this.isWorking = true;
     for (let dead = this.line.shift(); dead !== null; dead = this.line.shift()) {
       if (this.send(dead) === 'done') dead.sink?.onDeadLettered(dead.token);
-      if (dead.hold !== null) this.writerOf(dead.queue).holds.leave(dead.hold);
+      if (dead.hold !== null) this.writerOf(dead.queue).holds.leave(dead);
     }
     this.isWorking = false;
   }
@@ -116,26 +111,50 @@ export class DeadLetterPublisher implements DeadLetters {
       sourceId: queue.id,
       mayReserve: () => this.context.hasFeature('shared_limits'),
       isExclusive: (queue.definition.owner?.connectionId ?? null) !== null,
-      routes: () => [this.topology.generation, this.settingsOf(queue)],
-      onLost: () => this.lose(queue, REFUSED),
+      strategy: () => this.settingsOf(queue)?.deadLetterStrategy ?? null,
+      isDiskShort: () => this.context.peerAlarms.isDiskShort(queue),
+      routes: () => this.routesOf(queue),
+      onLost: (cause) => this.lose(queue, cause),
     });
     this.writers.set(queue, added);
     this.ownWriters.add(added.writer);
     return added;
   }
 
-  private lose(queue: Queue, cause: DropCause): 'done' {
+  private lose(queue: Queue, cause: Loss): 'done' {
     queue.counters.deadLettersLost++;
     this.meters.dropLog?.add(queue.definition, cause, 1);
     return 'done';
   }
 
-  /** Ends a dead letter that reaches no queue, or keeps it. */
+  /** Finds out cheaply whether any letter of a queue can have a route. */
+  private routesOf(queue: Queue): Routes {
+    const settings = this.settingsOf(queue);
+    const { deadLetterExchange: name = null, deadLetterRoutingKey: key = null } = settings ?? {};
+    const vhost = this.topology.vhosts.get(queue.definition.vhost);
+    const exchange = name === null ? undefined : vhost?.exchanges.get(name);
+    if (vhost === undefined || exchange === undefined) return { settings, exchange, generation: null };
+    const matches = key === null ? null : this.router.route(vhost, exchange, key, NO_KEYS, null);
+    const hasNone =
+      matches === null
+        ? name !== '' && endsUnbound(vhost, [exchange])
+        : !matches.isPerMessage && matches.queues.length === 0;
+    return { settings, exchange, generation: hasNone ? null : this.topology.generation };
+  }
+
+  /** Lets a dead letter wait for a route, if its strategy and the room in its queue allow that. */
   private withoutRoute(dead: DeadLetter, settings: QueueSettings, cause: Loss): 'done' | 'written' {
-    const mayWait = dead.hold !== null || (cause === NO_SETTING && dead.sink !== null);
-    if (!mayWait && !isKept(dead, settings)) return this.lose(dead.queue, cause);
-    this.writerOf(dead.queue).holdUnrouted(dead, missingRoute(dead, settings, cause));
+    const writer = this.writerOf(dead.queue);
+    const loss = writer.lossOf(dead, cause, dead.hold === null);
+    if (loss !== null) return this.lose(dead.queue, loss);
+    writer.holdUnrouted(dead, missingRoute(dead, settings, cause));
     return 'written';
+  }
+
+  /** Drops a dead letter that only the strategy at-least-once keeps. */
+  private decline(dead: DeadLetter, settings: QueueSettings, cause: Loss): 'done' | 'written' {
+    const isKept = this.writerOf(dead.queue).strategyOf(dead) === 'at-least-once';
+    return isKept ? this.withoutRoute(dead, settings, cause) : this.lose(dead.queue, cause);
   }
 
   /**
@@ -155,34 +174,31 @@ export class DeadLetterPublisher implements DeadLetters {
     const address = deadAddress(settings.deadLetterExchange, settings.deadLetterRoutingKey, dead.message);
     if (address === null) return this.withoutRoute(dead, settings, LONG_KEY);
     const keepsKeys = settings.deadLetterRoutingKey === null;
-    if (isFixed) return this.write(dead, this.deadCopy(dead, address, keepsKeys), heirsOf(hold.targets), settings);
+    if (isFixed) return this.write(dead, this.deadCopy(dead, address, keepsKeys), heirsOf(hold.targets));
     if (exchange === undefined) return this.withoutRoute(dead, settings, NO_EXCHANGE);
     const copy = this.deadCopy(dead, address, keepsKeys);
     const matches = this.router.route(vhost, exchange, address.routingKey, copy.message.extraRoutingKeys, copy.message);
-    if (matches.fault !== null && this.withoutRoute(dead, settings, NOT_ROUTED) === 'written') return 'written';
+    // A broken exchange does not keep the letter from the queues that were found.
+    if (matches.fault !== null && matches.queues.length === 0) return this.withoutRoute(dead, settings, NOT_ROUTED);
+    if (matches.fault !== null && this.decline(dead, settings, NOT_ROUTED) === 'written') return 'written';
     const destinations = matches.queues.filter(
       ({ queue }) => dead.reason === 'rejected' || !this.mayCycle(dead, copy, queue),
     );
     for (const reply of matches.replies) reply.deliver(copy.message);
-    if (destinations.length === 0) {
-      if (matches.replies.length > 0 || matches.fault !== null) return 'done';
-      const cycle = copy.headers === null ? NO_ROOM : CYCLE;
-      return this.withoutRoute(dead, settings, matches.queues.length > 0 ? cycle : NO_QUEUE);
-    }
-    return this.write(dead, copy, destinations, settings);
+    if (destinations.length > 0) return this.write(dead, copy, destinations);
+    if (matches.replies.length > 0 || matches.fault !== null) return 'done';
+    if (matches.queues.length > 0) return this.decline(dead, settings, copy.headers === null ? NO_ROOM : CYCLE);
+    const isUnbound = endsUnbound(vhost, matches.exchanges);
+    const isDeclined = dead.hold === null && isPassedOver({ hasOwnKey: keepsKeys, isUnbound });
+    return isDeclined ? this.decline(dead, settings, NO_QUEUE) : this.withoutRoute(dead, settings, NO_QUEUE);
   }
 
-  private write(
-    dead: DeadLetter,
-    copy: DeadCopy,
-    targets: readonly QueueDestination[],
-    settings: QueueSettings,
-  ): 'done' | 'written' {
+  private write(dead: DeadLetter, copy: DeadCopy, targets: readonly QueueDestination[]): 'done' | 'written' {
     const writer = this.writerOf(dead.queue);
     // The publishers of such letters are paused, but that limits nothing if they connect again.
     if (dead.sink === null && writer.isPaused && this.context.memory.of(dead.queue.definition.vhost).isOverrun)
       return this.lose(dead.queue, NO_MEMORY);
-    writer.send(targets, copy.message, dead, isKept(dead, settings));
+    writer.send(targets, copy.message, dead);
     return 'written';
   }
 
@@ -221,10 +237,6 @@ export class DeadLetterPublisher implements DeadLetters {
     const { deadLetterExchange, messageTtlMs, maxLength, maxBytes } = target.settings;
     return deadLetterExchange !== null && (messageTtlMs ?? maxLength ?? maxBytes) !== null;
   }
-}
-
-function isKept({ sink, hold }: DeadLetter, settings: QueueSettings): boolean {
-  return sink !== null && (settings.isDeadLetterKept || hold?.isKept === true);
 }
 
 /** A deleted target stays in the list until it has an heir. */

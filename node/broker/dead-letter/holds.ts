@@ -5,10 +5,12 @@
  * Letters that wait for targets leave as soon as one of these has room. Letters without a route are routed again in
  * rounds. A round follows soon after a change of the routes or of the source's settings. Without a change, only an exchange
  * type of a plugin can give another result, so rounds are rare.
+ *
+ * A letter is stranded if it has no route, or if all its targets are full or deleted. Nothing ensures that such a wait ends.
  */
 import type { Clock } from '../../../proto/base/time/clock.ts';
 import type { QueueDestination } from '../exchange/binding.ts';
-import type { Hold } from '../queue/context.ts';
+import type { DeadLetter, Hold } from '../queue/context.ts';
 
 /** The pause between two rounds if nothing has changed. */
 export const UNCHANGED_RETRY_MS = 60_000;
@@ -16,31 +18,48 @@ export const UNCHANGED_RETRY_MS = 60_000;
 const REST_FACTOR = 10;
 /** Limits that pause if the round itself had to wait. */
 const REST_MS_PER_LETTER_MAX = 10;
+const ROUTE_FIELDS = ['settings', 'exchange', 'generation'] as const;
 
-type RoomOf = (target: QueueDestination) => number;
+/** The values on which the route of a dead letter depends. They are compared by identity. */
+export interface Routes {
+  readonly settings: unknown;
+  readonly exchange: unknown;
+  /** Of the topology. Null if no letter can have a route, so that a round would read them all in vain. */
+  readonly generation: number | null;
+}
+
+export interface HoldsOwner {
+  /** True while stranded letters are dropped. They leave their holds for that. */
+  readonly isShedding: boolean;
+  /** Returns the number of dead letters that a target takes at present. */
+  roomOf(target: QueueDestination): number;
+  /** Returns whether letters for these targets are stranded. */
+  strands(targets: readonly QueueDestination[]): boolean;
+  routes(): Routes;
+}
 
 /** What the letters of a hold have in common. */
 interface Wait {
   readonly targets: readonly QueueDestination[];
   /** True if other queues have the letters already. */
   readonly isPartial: boolean;
-  readonly isKept: boolean;
 }
 
 export class TargetHold implements Hold, Wait {
   count = 0;
+  bytes = 0;
+  sinceMs = Number.POSITIVE_INFINITY;
+  isStranded = false;
   readonly key: string;
   readonly targets: readonly QueueDestination[];
   readonly isPartial: boolean;
-  readonly isKept: boolean;
-  private readonly roomOf: RoomOf;
+  private readonly owner: HoldsOwner;
 
-  constructor(key: string, { targets, isPartial, isKept }: Wait, roomOf: RoomOf) {
+  constructor(key: string, { targets, isPartial }: Wait, owner: HoldsOwner) {
     this.key = key;
     this.targets = targets;
     this.isPartial = isPartial;
-    this.isKept = isKept;
-    this.roomOf = roomOf;
+    this.owner = owner;
   }
 
   /**
@@ -52,36 +71,37 @@ export class TargetHold implements Hold, Wait {
     return this.isPartial || (targets.length > 1 && targets.some(({ isGone, heir }) => isGone && heir !== null));
   }
 
-  /**
-   * Letters move from a hold with several targets to one with fewer, which therefore has the older ones. Kept letters beside
-   * others are older too: they are from a former leader or strategy.
-   */
+  /** Letters move from a hold with several targets to one with fewer, which therefore has the older ones. */
   get rank(): number {
-    return 2 * this.targets.length - Number(this.isKept);
+    return this.targets.length;
   }
 
   get room(): number {
+    if (this.isStranded && this.owner.isShedding) return Number.POSITIVE_INFINITY;
     const targets = this.isFixed ? this.targets.filter(({ heir }) => heir !== 'awaited') : this.targets;
-    return targets.reduce((room, target) => Math.max(room, this.roomOf(target)), 0);
+    return targets.reduce((room, target) => Math.max(room, this.owner.roomOf(target)), 0);
   }
 }
 
 class RouteHold implements Hold {
   count = 0;
+  bytes = 0;
+  sinceMs = Number.POSITIVE_INFINITY;
+  readonly isStranded = true;
+  readonly isUnrouted = true;
   readonly rank = Number.POSITIVE_INFINITY;
-  readonly isKept = true;
   /** Unlimited from the start of its round. */
   room = 0;
 }
 
-/** The values on which the route of a dead letter depends. They are compared by identity. */
-export type Routes = readonly unknown[];
-
 export class Holds {
+  /** The number of letters in all holds. */
+  count = 0;
+  readonly stranded = { count: 0, bytes: 0 };
   /** Names what the newest letter without a route lacks, for operators. Null if no such letter waits. */
   missingRoute: string | null = null;
   private readonly clock: Clock;
-  private readonly roomOf: RoomOf;
+  private readonly owner: HoldsOwner;
   private readonly byKey = new Map<string, TargetHold>();
   /** The holds that name each target, and the number of their letters. */
   readonly awaited = new Map<QueueDestination, { readonly holds: Set<TargetHold>; count: number }>();
@@ -91,14 +111,16 @@ export class Holds {
   private last: { readonly atMs: number; readonly routes: Routes } | null = null;
   private restsUntilMs = 0;
 
-  /** @param roomOf returns the number of dead letters that a target takes at present */
-  constructor(clock: Clock, roomOf: RoomOf) {
+  constructor(clock: Clock, owner: HoldsOwner) {
     this.clock = clock;
-    this.roomOf = roomOf;
+    this.owner = owner;
   }
 
-  get isEmpty(): boolean {
-    return this.byKey.size === 0 && this.missingRoute === null;
+  /** The longest time for which the first letter of a hold has waited. */
+  get waitedMs(): number {
+    const nowMs = this.clock.monotonicMs();
+    const all = [this.unrouted, this.round ?? this.unrouted, ...this.byKey.values()];
+    return Math.round(all.reduce((longestMs, { sinceMs }) => Math.max(longestMs, nowMs - sinceMs), 0));
   }
 
   /** Returns whether the next letter for a target would stay all the same, because another of its targets is further behind. */
@@ -114,15 +136,41 @@ export class Holds {
   }
 
   /** Counts a letter that waits for these targets. */
-  forTargets(wait: Wait): Hold {
-    const key = `${wait.isPartial} ${wait.isKept} ${wait.targets.map(({ queue }) => queue.id).sort()}`;
-    const hold = this.byKey.getOrInsertComputed(key, () => new TargetHold(key, wait, this.roomOf));
-    this.tally(hold, 1);
+  forTargets(dead: DeadLetter, wait: Wait): Hold {
+    const key = `${wait.isPartial} ${wait.targets.map(({ queue }) => queue.id).sort()}`;
+    const hold = this.byKey.getOrInsertComputed(key, () => new TargetHold(key, wait, this.owner));
+    this.classify(hold);
+    return this.enter(hold, dead);
+  }
+
+  /** Counts a letter that waits for a route. */
+  forRoute(dead: DeadLetter, missing: string): Hold {
+    this.missingRoute = missing;
+    this.last ??= { atMs: this.clock.monotonicMs(), routes: this.owner.routes() };
+    return this.enter(this.unrouted, dead);
+  }
+
+  private enter(hold: TargetHold | RouteHold, dead: DeadLetter): Hold {
+    hold.sinceMs = Math.min(hold.sinceMs, dead.sinceMs ?? this.clock.monotonicMs());
+    this.tally(hold, dead, 1);
     return hold;
   }
 
-  private tally(hold: TargetHold, change: 1 | -1): void {
-    hold.count += change;
+  /** Called when a letter that has left a hold was sent, dropped or held again. */
+  leave(dead: DeadLetter): void {
+    const hold = dead.hold instanceof TargetHold ? dead.hold : this.round;
+    if (hold === null || hold !== dead.hold) return;
+    this.tally(hold, dead, -1);
+    if (this.round?.count === 0) this.endRound();
+  }
+
+  private tally(hold: TargetHold | RouteHold, { message }: DeadLetter, change: 1 | -1): void {
+    this.count += change;
+    for (const sums of hold.isStranded ? [hold, this.stranded] : [hold]) {
+      sums.count += change;
+      sums.bytes += change * message.bodyBytes;
+    }
+    if (hold instanceof RouteHold) return;
     if (hold.count === 0) this.byKey.delete(hold.key);
     for (const target of hold.targets) {
       const awaited = this.awaited.getOrInsertComputed(target, () => ({ holds: new Set(), count: 0 }));
@@ -133,26 +181,24 @@ export class Holds {
     }
   }
 
-  /** Counts a letter that waits for a route. */
-  forRoute(missing: string, routes: Routes): Hold {
-    this.missingRoute = missing;
-    this.last ??= { atMs: this.clock.monotonicMs(), routes };
-    this.unrouted.count++;
-    return this.unrouted;
-  }
-
-  /** Called when a letter that has left a hold was sent, dropped or held again. */
-  leave(hold: Hold): void {
-    if (hold === this.round && --this.round.count === 0) this.endRound();
-    if (hold instanceof TargetHold) this.tally(hold, -1);
+  /** Follows a change in the state of a hold's targets. Returns true if its letters have become stranded, or ceased to be. */
+  classify(hold: TargetHold): boolean {
+    if (hold.isStranded === this.owner.strands(hold.targets)) return false;
+    hold.isStranded = !hold.isStranded;
+    const sign = hold.isStranded ? 1 : -1;
+    this.stranded.count += sign * hold.count;
+    this.stranded.bytes += sign * hold.bytes;
+    return true;
   }
 
   /** Begins a round if one is due, and returns its letters. */
-  advance(nowMs: number, routes: Routes): Hold | null {
-    const { last } = this;
-    if (last === null || this.round !== null || nowMs < this.restsUntilMs) return null;
-    const isChanged = routes.some((value, i) => value !== last.routes[i]);
-    if (!isChanged && nowMs < last.atMs + UNCHANGED_RETRY_MS) return null;
+  advance(nowMs: number): Hold | null {
+    const { last, owner } = this;
+    if (last === null || this.round !== null) return null;
+    const routes = owner.routes();
+    const isChanged = ROUTE_FIELDS.some((field) => routes[field] !== last.routes[field]);
+    const isDue = isChanged || (routes.generation !== null && nowMs >= last.atMs + UNCHANGED_RETRY_MS);
+    if (!owner.isShedding && !(isDue && nowMs >= this.restsUntilMs)) return null;
     this.last = { atMs: nowMs, routes };
     this.round = this.unrouted;
     this.round.room = Number.POSITIVE_INFINITY;

@@ -24,6 +24,8 @@ export interface DeadLetterSink {
   readonly hasHeld: boolean;
   /** See `RoomRequest`. */
   readonly excess: number;
+  /** Returns why the source has no room for this many stranded letters, or null. */
+  shortageFor(count: number, bytes: number): 'length' | 'memory' | null;
   /** Called when the source queue may remove the message: all targets have it, or it was dropped. */
   onDeadLettered(token: number): void;
   /** Called instead if the dead letter must wait. The source sends it again when the hold has room. */
@@ -40,9 +42,19 @@ export interface Hold {
   readonly room: number;
   /** Of the holds that have room, the one with the lowest rank comes first. */
   readonly rank: number;
-  /** True if its letters also wait for a full target, whatever the strategy of their source is by now. */
-  readonly isKept: boolean;
+  /** True if its letters have no route. */
+  readonly isUnrouted?: true;
+  /** The monotonic time since which its first letter waits. The source resets it when that letter leaves. */
+  sinceMs: number;
 }
+
+export interface LetterSums {
+  readonly count: number;
+  /** The size of the bodies. */
+  readonly bytes: number;
+}
+
+export const NO_LETTERS: LetterSums = { count: 0, bytes: 0 };
 
 export interface DeadLetter {
   readonly queue: Queue;
@@ -57,6 +69,8 @@ export interface DeadLetter {
   readonly deliveryCount: number;
   /** The hold that the letter has left. Null at its first attempt. */
   readonly hold: Hold | null;
+  /** The monotonic time since which it has waited. Null at its first attempt. */
+  readonly sinceMs: number | null;
 }
 
 /** Begins `DeadLetterFlow.waitsFor` if a route is missing. */
@@ -76,6 +90,15 @@ export interface DeadLetterFlow {
   readonly isStalled: boolean;
   /** True while dead letters wait for a target or a route. */
   readonly isHolding: boolean;
+  /**
+   * The held letters that have no route or only full targets, unless the strategy at-least-once keeps them. They wait only
+   * while there is room, and clients do not see them.
+   */
+  readonly stranded: LetterSums;
+  /** True if no other letters wait. */
+  readonly holdsOnlyStranded: boolean;
+  /** The longest time for which a letter has been the first to wait for a target or a route. */
+  readonly waitedMs: number;
   /** Names a target that does not take its dead letters, or a missing route (`ROUTE_PREFIX`), for operators. */
   readonly waitsFor: string | null;
   /** Notifies the sink when there is room again. */

@@ -37,6 +37,8 @@ const CAPABILITIES = {
   authentication_failure_close: true,
   // Another Warren then confirms a duplicate. The flow would take a nack for a full queue, and repeat the message.
   confirmed_duplicates: true,
+  // Another Warren then says whether an exchange that returns a message has a binding. AMQP has no such question.
+  unbound_returns: true,
 };
 
 export class LinkConnection implements FrameSink, SocketListener, OutboxOwner {

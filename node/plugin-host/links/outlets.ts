@@ -1,4 +1,5 @@
 /** The destinations of a flow: a channel with confirms, or a queue of this cluster. */
+import { NO_BINDING_TEXT } from '../../../proto/amqp091/errors.ts';
 import { FRAME_OVERHEAD_BYTES } from '../../../proto/amqp091/frame-parser.ts';
 import { methodFrame, writeBodyFrame, writeHeaderFrame } from '../../../proto/amqp091/frame-writer.ts';
 import type { BasicDeliver, BasicReturn } from '../../../proto/amqp091/methods.generated.ts';
@@ -7,6 +8,7 @@ import { Address } from '../../../proto/entry/address.ts';
 import { IfDuplicate, type Message } from '../../../proto/entry/message.ts';
 import type { QueueDestination } from '../../broker/exchange/binding.ts';
 import { MessageValidator } from '../../broker/publishing/message-validator.ts';
+import { isPassedOver } from '../../broker/topology/forwarding-rule.ts';
 import type * as api from '../../plugin-api/index.ts';
 import type { TaskRun } from '../tasks/task-run.ts';
 import type { TaskWriter } from '../tasks/task-writer.ts';
@@ -147,8 +149,13 @@ export class ChannelOutlet<Item extends Outgoing> implements Outlet<Item>, Chann
   onMessage(method: BasicDeliver | BasicReturn, { properties }: Content): void {
     const { exchange, routingKey } = method;
     const { isRouteRequired: rule, prepare } = this.options;
+    const isUnbound = 'replyText' in method && method.replyText === NO_BINDING_TEXT;
     const text = `exchange '${exchange}' has no route for the key '${routingKey}'`;
-    if (!(typeof rule === 'function' ? rule(new ForwardedMessage(method, properties)) : rule)) {
+    const isDropped =
+      typeof rule === 'function'
+        ? isPassedOver({ hasOwnKey: !rule(new ForwardedMessage(method, properties)), isUnbound })
+        : rule !== true;
+    if (isDropped) {
       this.dropped.count++;
       this.dropped.reason = text;
       return;

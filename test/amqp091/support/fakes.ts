@@ -207,6 +207,10 @@ export class FakePublisher implements Publisher {
     return null;
   }
 
+  endsUnbound(): boolean {
+    return false;
+  }
+
   wouldRoute(): boolean {
     return true;
   }

@@ -157,14 +157,15 @@ for (const trouble of ['a route', 'a full target']) {
   }
 }
 
-test('after the end of the strategy, new dead letters do not wait behind the old ones', async () => {
+test('after the end of the strategy, a shortage drops the new dead letters, and not those that wait', async () => {
   const shop = new Shop();
   const source = await shop.source();
-  await shop.route('small', 'source', { ...FULL, 'x-max-length': 1 });
   shop.expire(4);
   shop.setPolicy({ 'dead-letter-exchange': 'dlx' });
+  shop.setDisk(0);
   shop.expire(2);
-  assert.deepEqual([source.counters.deadLettersLost, source.unsettledCount], [2, 3]);
+  shop.retry();
+  assert.deepEqual([source.counters.deadLettersLost, source.status().deadLetters], [2, 4]);
 });
 
 test('waiting dead letters are routed again only once a minute while no route changes', async (context) => {

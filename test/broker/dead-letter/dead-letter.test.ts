@@ -17,6 +17,8 @@ import { queueRequest, World } from '../support/world.ts';
 const text = (v: string): FieldValue => ({ t: 'S', v });
 const { pending, accepted, rejected, moved, unavailable } = PublishOutcome;
 
+const AT_MOST_ONCE: FieldTable = [['x-dead-letter-strategy', text('at-most-once')]];
+
 class Graveyard {
   readonly world: World;
   readonly answered: number[] = [];
@@ -58,6 +60,7 @@ class Graveyard {
       hasHeld: false,
       excess: 0,
       isWitnessed: true,
+      shortageFor: () => null,
       isWaitingFor: () => true,
       onDeadLetterRoom: () => {},
     };
@@ -71,6 +74,7 @@ class Graveyard {
       token,
       deliveryCount: 0,
       hold: null,
+      sinceMs: null,
     });
   }
 }
@@ -138,12 +142,12 @@ test('behaviour 133: without a dead-letter routing key the original keys are use
   assert.equal(new Map(headersOf(targets[0]!.taken[1]!.message)).get('CC'), undefined);
 });
 
-test('behaviour 135: a message is dropped if its dead-letter exchange is missing, or routes to no queue', async () => {
+test('behaviour 135: with at-most-once, a message is dropped if its dead-letter exchange is missing, or routes to no queue', async () => {
   const yard = new Graveyard();
   for (const queue of [
-    await yard.queue('a', 'missing'),
-    await yard.queue('b', 'amq.direct', 'nobody'),
-    await yard.queue('d', 'amq.direct', 'x'.repeat(300)),
+    await yard.queue('a', 'missing', null, AT_MOST_ONCE),
+    await yard.queue('b', 'amq.direct', 'nobody', AT_MOST_ONCE),
+    await yard.queue('d', 'amq.direct', 'x'.repeat(300), AT_MOST_ONCE),
   ]) {
     yard.die(queue, dying());
   }
@@ -152,9 +156,9 @@ test('behaviour 135: a message is dropped if its dead-letter exchange is missing
 
 test('dropped dead letters are counted, and each reason is logged', async () => {
   const yard = new Graveyard();
-  const lonely = await yard.queue('lonely', 'missing');
+  const lonely = await yard.queue('lonely', 'missing', null, AT_MOST_ONCE);
   const circle = await yard.queue('circle', '', 'circle');
-  const long = await yard.queue('long', 'amq.direct', 'x'.repeat(300));
+  const long = await yard.queue('long', 'amq.direct', 'x'.repeat(300), AT_MOST_ONCE);
   for (const queue of [lonely, circle, long, circle]) yard.die(queue, dying(), 'expired');
   assert.deepEqual(
     [lonely, circle, long].map((queue) => queue.counters.deadLettersLost),
@@ -168,13 +172,13 @@ test('dropped dead letters are counted, and each reason is logged', async () => 
   ]);
 });
 
-test('dead letters to an exchange of an unknown type are dropped, and the operator is told why', async () => {
+test('with at-most-once, dead letters to an exchange of an unknown type are dropped, and the operator is told why', async () => {
   const yard = new Graveyard();
   yard.world.metadata.apply({
     type: 'declare-exchange',
     exchange: exchange({ name: 'later', type: 'x-unknown' }),
   });
-  yard.die(await yard.queue('source', 'later'), dying(), 'expired');
+  yard.die(await yard.queue('source', 'later', null, AT_MOST_ONCE), dying(), 'expired');
   assert.deepEqual(yard.answered, [1]);
   yard.pass(1000);
   assert.deepEqual(yard.world.notes, [
@@ -209,9 +213,9 @@ test('the source queue is notified only when every target has the dead letter', 
   assert.deepEqual(yard.answered, [1]);
 });
 
-test("a dead letter is dropped if its target refuses it, and retried if the target's leader has moved", async () => {
+test("with at-most-once, a dead letter is dropped if its target refuses it, and retried if the target's leader has moved", async () => {
   const yard = new Graveyard();
-  const source = await yard.queue('source', '', 'target');
+  const source = await yard.queue('source', '', 'target', AT_MOST_ONCE);
   const target = await yard.queue('target');
   target.outcomes = [rejected];
   yard.die(source, dying());
@@ -261,7 +265,7 @@ test('a chain of overflowing queues does not grow the stack', async () => {
   for (const queue of queues) queue.onPublish = () => yard.die(queue, dying(), 'maxlen');
   yard.die(queues[0]!, dying({ body: 'falls' }), 'maxlen');
   assert.equal(queues.filter((queue) => queue.taken.length === 1).length, length - 1);
-  assert.equal(yard.answered.length, length);
+  assert.deepEqual([yard.answered.length, yard.held.length], [length - 1, 1]); // the last queue has no target
 });
 
 for (const [what, tailCount, cycleCount, padding] of [

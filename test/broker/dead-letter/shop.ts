@@ -10,6 +10,8 @@ export const KEPT = {
   'dead-letter-exchange': 'dlx',
   overflow: 'reject-publish',
 };
+/** A source without a strategy. */
+export const USUAL = { 'dead-letter-strategy': undefined };
 export const numbers = (count: number): string[] => Array.from({ length: count }, (_, i) => `${i}`);
 
 export class Shop extends Client {
@@ -39,6 +41,12 @@ export class Shop extends Client {
     const { topology } = this.world.broker;
     this.world.policies.byName.set(name, { ...policy });
     topology.refreshQueue(topology.vhosts.get('/')!.queues.get(name)!);
+  }
+
+  /** @param limits the free space, as a multiple of the limit of the alarm */
+  setDisk(limits: number): void {
+    const limitBytes = 400_000_000;
+    this.world.broker.onDiskSpace({ freeBytes: limits * limitBytes, limitBytes, isLow: limits < 1, check() {} });
   }
 
   expire(count: number, deliveryMode = 2, source = 'source', bytes = 0): void {

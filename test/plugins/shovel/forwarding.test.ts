@@ -191,19 +191,33 @@ test('shovels', { concurrency: 4 }, async (t) => {
     });
   }
 
-  it('messages wait for a missing exchange, keep their keys, and are counted if it has no route', async () => {
+  it('messages wait for a missing exchange, keep their keys, and are counted if its bindings pass them over', async () => {
     const { channel, from, to, set, fill, until } = await pair();
     const exchange = uniqueName('late');
     await fill('dropped');
     await set({ ...remote, 'dest-queue': undefined, 'dest-exchange': exchange });
     await until({ pending: 1, last_error: /no exchange/ });
     await channel.declareExchange('direct', { exchange });
+    await channel.bind(to, exchange, 'other');
     await until({ pending: 0, unroutable: 1, forwarded: 0, failures: 0, last_error: /dropped.*no route/ });
     await channel.bind(to, exchange, from);
     await fill('routed');
     await channel.consume(to);
     assert.equal((await channel.nextDelivery()).body, 'routed');
   });
+
+  for (const [where, keys] of Object.entries({ 'this cluster': {}, 'another Warren': remote })) {
+    it(`messages with their own keys wait until an exchange of ${where} has a binding`, async () => {
+      const { channel, from, to, set, fill, until } = await pair();
+      const exchange = await channel.declareExchange('topic');
+      await fill(...numbers(50));
+      await set({ ...keys, 'dest-queue': undefined, 'dest-exchange': exchange });
+      await until({ blocked_status: 'blocked', forwarded: 0, unroutable: 0, last_error: /no route/ });
+      await channel.bind(to, exchange, from);
+      await until({ forwarded: 50, unroutable: 0, pending: 0 });
+      assert.deepEqual(await channel.drain(to), numbers(50));
+    });
+  }
 
   it('without dest-queue, messages wait for the queue of their name in the other virtual host', async () => {
     const { name, from, set, fill, until } = await pair();

@@ -6,6 +6,7 @@ const WRITER = 'node/broker/dead-letter/dead-letter-writer.ts';
 const PENDING = 'node/broker/queue/dead-letters/pending-dead-letters.ts';
 const ROOM = { test: 'broker/dead-letter/room.test.ts' };
 const KEPT = { test: 'broker/dead-letter/at-least-once.test.ts' };
+const STRANDED = { test: 'broker/dead-letter/stranded.test.ts' };
 const NODES = { test: 'sim/dead-letters.test.ts' };
 
 export const LETTER_FAULTS: readonly PlantedFault[] = [
@@ -66,17 +67,17 @@ export const LETTER_FAULTS: readonly PlantedFault[] = [
     by: KEPT,
   },
   {
-    name: 'a dead letter that has waited is not dropped for lack of a route',
+    name: 'a dead letter that has waited is not passed over by the first binding',
     file: 'node/broker/dead-letter/dead-letter.ts',
-    from: 'dead.hold !== null || (cause',
-    to: '(cause',
-    by: NODES,
+    from: 'dead.hold === null && isPassedOver',
+    to: 'isPassedOver',
+    by: STRANDED,
   },
   {
-    name: 'a waiting dead letter keeps the strategy with which it began',
-    file: 'node/broker/dead-letter/dead-letter.ts',
-    from: ' || hold?.isKept === true',
-    to: '',
+    name: 'a waiting dead letter keeps the strategy at-least-once when its policy is cleared',
+    file: WRITER,
+    from: 'this.hasKept && this.holds.count > 0',
+    to: 'false',
     by: KEPT,
   },
   {

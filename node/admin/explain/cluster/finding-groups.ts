@@ -28,6 +28,7 @@ const URGENT_CODES: readonly string[] = [
   'dead-letter-exchange-missing',
   'dead-letters-unroutable',
   'full',
+  'dead-letters-overdue',
   'unroutable',
   'task-unassigned',
   'task-failed',

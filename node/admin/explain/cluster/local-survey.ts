@@ -8,6 +8,7 @@ import type { Exchange } from '../../../broker/exchange/exchange.ts';
 import { UnknownExchangeType } from '../../../broker/exchange/unknown-type.ts';
 import type { UnroutableKey } from '../../../broker/exchange/unroutable-keys.ts';
 import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
+import { ledQueueOf } from '../../../broker/stored/internal-queues.ts';
 import type { Vhost } from '../../../broker/topology/vhost.ts';
 import { fieldsOf } from '../../objects/cluster-survey.ts';
 import { isRunning } from '../../peers/cluster-operations.ts';
@@ -93,13 +94,14 @@ export function runningIds({ view, nodeId, peers }: ExplainParts): ReadonlySet<s
 }
 
 /**
- * Returns true if the queue needs no examination: it is empty and no stream, has lost no messages, and exactly its
+ * Returns true if the queue needs no examination: it is empty and no stream, has lost no messages, holds no dead letters, and exactly its
  * running replicas are in sync. This test is cheap, and most queues pass it.
  */
 function isQuiet(queue: LiveQueue, running: ReadonlySet<string>): boolean {
   const { type, replication } = queue.definition;
   const { deadLettersLost, droppedAtLimit, droppedRejected } = queue.counters;
   if (type === 'stream' || lengthOf(queue) + deadLettersLost + droppedAtLimit + droppedRejected > 0) return false;
+  if (ledQueueOf(queue)?.contents.pendingDeadLetters.hasHeld === true) return false;
   // A quorum queue does not count a requeued message until its new position is committed.
   if (queue.counters.redeliver > 0 && queue.status().requeueLoop !== undefined) return false;
   return (

@@ -2,7 +2,7 @@
  * Explains what limits, expiry and dead-lettering do to the messages of a queue. Pure.
  */
 
-import { duration, names, shellWord } from '../../../base/words.ts';
+import { count, duration, names, shellWord } from '../../../base/words.ts';
 import { DELETED, ROUTE_PREFIX, TOO_SMALL } from '../../../broker/queue/context.ts';
 import { NEARLY_FULL } from '../../objects/queue-condition.ts';
 import { DISK_REMEDY } from '../explain-alarms.ts';
@@ -13,6 +13,8 @@ import { originOf, type QueueState } from './queue-state.ts';
 
 /** A queue counts as full at this fraction of a limit. */
 const FULL = 1;
+/** Dead letters that have waited for this long are a problem. The alert WarrenDeadLettersWait has the same time. */
+const OVERDUE_MS = 3_600_000;
 const OPERATOR_STEPS = [
   [TOO_SMALL, 'raise the length limit of that queue with set_policy'],
   [DELETED, 'declare that queue again'],
@@ -92,12 +94,8 @@ function expiry(queue: QueueState): Finding | null {
 
 function heldDeadLetters({ numbers, settings, vhost, name }: QueueState): Finding | null {
   if (numbers?.deadLettersWaitFor === undefined) return null;
-  const awaited = numbers.deadLettersWaitFor;
-  const isLimited = settings.isDeadLetterKept && (settings.maxLength ?? settings.maxBytes) !== null;
-  const evidence = [
-    `they stay in this queue, among its ${numbers.unsettled} unacknowledged messages`,
-    ...(isLimited ? ['they count towards the length limit'] : []),
-  ];
+  const { deadLettersWaitFor: awaited, deadLettersWaitedMs: waitedMs = 0, strandedLetters, unsettled } = numbers;
+  const isLimited = (settings.maxLength ?? settings.maxBytes) !== null;
   const step = awaited.startsWith(ROUTE_PREFIX)
     ? 'give them a route to a queue, with set_policy or a binding'
     : OPERATOR_STEPS.find(([ending]) => awaited.endsWith(ending))?.[1];
@@ -107,25 +105,56 @@ function heldDeadLetters({ numbers, settings, vhost, name }: QueueState): Findin
       : awaited.includes('(low on disk')
         ? DISK_REMEDY
         : 'They follow when that queue takes messages again. Use explain queue for it.';
-  const advice = `${remedy} To drop them and the ready messages: warrenctl purge_queue -p ${shellWord(vhost)} ${shellWord(name)}`;
-  return warning('dead-letters-held', `Dead letters wait for ${awaited}.`, evidence, advice);
+  const purge = `warrenctl purge_queue -p ${shellWord(vhost)} ${shellWord(name)}`;
+  const [evidence, dropping] =
+    strandedLetters === undefined
+      ? [
+          [
+            `they stay in this queue, among its ${unsettled} unacknowledged messages`,
+            ...(isLimited && settings.deadLetterStrategy === 'at-least-once'
+              ? ['they count towards the length limit']
+              : []),
+          ],
+          `To drop them and the ready messages: ${purge}`,
+        ]
+      : [
+          [
+            `this queue keeps ${count(strandedLetters, 'dead letter')} beside its messages`,
+            `low disk space drops them, and ${isLimited ? 'the length limit bounds' : 'memory bounds'} their number`,
+          ],
+          'If they are not needed, add "dead-letter-strategy": "at-most-once" to the policy of this queue, which drops them.',
+        ];
+  const advice = `${remedy} ${dropping}`;
+  if (waitedMs >= OVERDUE_MS)
+    return problem(
+      'dead-letters-overdue',
+      `Dead letters have waited ${duration(waitedMs)} for ${awaited}.`,
+      evidence,
+      advice,
+    );
+  // Stranded letters stop no client, and a deployment or a consumer usually ends their wait.
+  const finding = strandedLetters === undefined ? warning : note;
+  return finding('dead-letters-held', `Dead letters wait for ${awaited}.`, evidence, advice);
 }
 
 function deadLettering(queue: QueueState): (Finding | null)[] {
   const { deadLetter, vhost, settings } = queue;
   if (deadLetter === null) return [];
-  const { exchange, routingKey, exists, queues, cycle } = deadLetter;
+  const { exchange, routingKey, exists, isFilter, queues, cycle } = deadLetter;
+  const { deadLetterStrategy: strategy } = settings;
+  const isKept = strategy === 'at-least-once';
   const evidence = [`set by ${originOf(queue, 'x-dead-letter-exchange')}`];
-  const noRoute = (code: string, why: string, facts: readonly string[], advice: string): Finding =>
-    settings.isDeadLetterKept
-      ? problem('dead-letters-stuck', `Dead letters stay in this queue: ${why}.`, facts, advice)
-      : problem(code, `Dead letters are lost: ${why}.`, facts, advice);
+  const noRoute = (code: string, why: string, facts: readonly string[], advice: string): Finding => {
+    if (isKept) return problem('dead-letters-stuck', `Dead letters stay in this queue: ${why}.`, facts, advice);
+    if (strategy !== null || isFilter === true) return problem(code, `Dead letters are lost: ${why}.`, facts, advice);
+    return warning(code, `Dead letters wait in this queue while there is room: ${why}.`, facts, advice);
+  };
   if (!exists) {
     const why = `the dead-letter exchange '${exchange}' does not exist in vhost '${vhost}'`;
     return [noRoute('dead-letter-exchange-missing', why, evidence, 'Declare the exchange and bind a queue to it.')];
   }
   const key = routingKey === null ? 'the routing key of the message' : `routing key '${routingKey}'`;
-  const kept = settings.isDeadLetterKept ? ' at-least-once' : '';
+  const kept = isKept ? ' at-least-once' : '';
   return [
     queues !== null && queues.length === 0
       ? noRoute(
@@ -145,7 +174,7 @@ function deadLettering(queue: QueueState): (Finding | null)[] {
           'dead-letter-cycle',
           `Dead letters come back to this queue: ${cycle.map((name) => `'${name}'`).join(' -> ')}.`,
           evidence,
-          `This is intended for retries with a delay. A message that comes back without a rejection in between is ${settings.isDeadLetterKept ? 'held back' : 'deleted'}, so that it does not circle for ever.`,
+          `This is intended for retries with a delay. A message that comes back without a rejection in between is ${isKept ? 'held back' : 'deleted'}, so that it does not circle for ever.`,
         ),
   ];
 }

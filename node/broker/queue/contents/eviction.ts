@@ -146,7 +146,7 @@ export class Eviction {
 
   /** True while dead letters count towards the limits. With the strategy at-least-once, those that wait do, as in RabbitMQ. */
   get countsLetters(): boolean {
-    return this.contents.settings.isDeadLetterKept && this.contents.pendingDeadLetters.isHolding;
+    return this.contents.settings.deadLetterStrategy === 'at-least-once' && this.contents.pendingDeadLetters.isHolding;
   }
 
   get usedCount(): number {
@@ -184,6 +184,7 @@ export class Eviction {
         token: 0,
         deliveryCount: 0,
         hold: null,
+        sinceMs: null,
       });
     } else if (message.sourceId === 0) this.contents.meters.onDrop(this.queue, 'refused', 1);
     return PublishOutcome.rejected;
@@ -359,8 +360,8 @@ export class Eviction {
     const { inTransit, delayed, readyAfterCommit, log, settings } = this.contents;
     const isRecovered = (item: QueuedMessage): boolean => item.position < log.recovered.nextPosition;
     const isOld = (item: QueuedMessage): boolean => item.arrivedAtMs <= timeMs || isRecovered(item);
-    if (this.contents.pendingDeadLetters.hasHeld) return true;
-    for (const item of inTransit.values()) if (isOld(item)) return true;
+    const { heldCount, stranded } = this.contents.pendingDeadLetters;
+    if (heldCount > stranded.count || inTransit.someUnderWay(isOld)) return true;
     if ((delayed?.span?.firstMs ?? Number.POSITIVE_INFINITY) <= timeMs) return true;
     const isOverflowing = settings.overflow === 'drop-head' && this.isOverLimits();
     const isDue = (item: QueuedMessage): boolean => {

@@ -53,6 +53,15 @@ export class HeldLetters {
     return this.holds.has(hold);
   }
 
+  /** Returns whether a message waits for a route. */
+  isUnrouted({ lane, position }: QueuedMessage): boolean {
+    for (const [hold, lists] of this.holds) {
+      const list = hold.isUnrouted ? lists.get(lane) : undefined;
+      if (list !== undefined && indexOf(list, position) < indexOf(list, position + 1)) return true;
+    }
+    return false;
+  }
+
   /** Keeps a message that is in transit. */
   add(hold: Hold, item: QueuedMessage, reason: DeathReason): void {
     const list = this.holds.getOrInsertComputed(hold, () => new Map()).getOrInsertComputed(item.lane, newList);

@@ -14,11 +14,18 @@ import { LazyMap } from '../../../../proto/base/collections/lazy-map.ts';
 import { invariant } from '../../../../proto/base/invariant.ts';
 import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
 import type { QueueLog } from '../../../../storage/messages/message-store.ts';
-import type { Limits } from '../../base/limits.ts';
+import { ENTRY_BYTES, type Limits } from '../../base/limits.ts';
 import type { DeathReason } from '../../meters/drops.ts';
 import type { BoundPlanner } from '../bound-planner.ts';
 import type { ContentsOwner } from '../contents-owner.ts';
-import type { DeadLetterFlow, DeadLetterSink, DeadLetters, Hold, QueueContext } from '../context.ts';
+import {
+  type DeadLetterFlow,
+  type DeadLetterSink,
+  type Hold,
+  type LetterSums,
+  NO_LETTERS,
+  type QueueContext,
+} from '../context.ts';
 import { Sums } from '../pager/sums.ts';
 import { isUncommitted } from '../publishes/ready-after-commit.ts';
 import type { QueueSettings } from '../settings/arguments.ts';
@@ -29,10 +36,13 @@ import { HeldLetters, type HeldLettersOwner, type LetterSender } from './held-le
 export const HEAD_BYTES_PER_TURN = 512 * 1024;
 /** The deaths of this many held letters are recorded in the log. Each takes a row in the table of returns. */
 const MARKED_COUNT_MAX = 250_000;
+/** The memory of a held letter without its content, and that of its row. */
+const HELD_BYTES = 16;
+const ROW_BYTES = 48;
 /** Holds the letters that wait for room in flight. */
-const NO_ROOM: Hold = { room: Number.POSITIVE_INFINITY, rank: 0, isKept: false };
-/** Holds the letters that an earlier leader has marked. They may have waited for anything, so none of them is dropped. */
-const RECOVERED: Hold = { room: Number.POSITIVE_INFINITY, rank: -1, isKept: true };
+const NO_ROOM: Hold = { room: Number.POSITIVE_INFINITY, rank: 0, sinceMs: 0 };
+/** Holds the letters that an earlier leader has marked. They have waited already, so no filter or limit drops them. */
+const RECOVERED: Hold = { room: Number.POSITIVE_INFINITY, rank: -1, sinceMs: 0 };
 
 /**
  * The state of a dead letter that is not held. A held one is only a number in `HeldLetters`.
@@ -61,14 +71,16 @@ export interface DeadLetterOwner extends HeldLettersOwner {
   onDeadLetterDone(item: QueuedMessage): void;
   readonly log: QueueLog;
   readonly lanes: { all(): readonly { readonly lane: number }[] };
-  readonly eviction: { readonly excess: number };
+  readonly eviction: { readonly excess: number; readonly limits: { isOver(count: number, bytes: number): boolean } };
+  /** Returns the time since the message arrived. */
+  waitedMs(item: QueuedMessage): number;
   readonly traffic: { onSkipped(): void };
 }
 
 export class PendingDeadLetters implements DeadLetterSink, LetterSender {
   private readonly queue: ContentsOwner;
   private readonly owner: DeadLetterOwner;
-  private readonly deadLetters: DeadLetters;
+  private readonly context: QueueContext;
   private readonly limits: Limits;
   /** Null until a dead letter must wait. */
   private held: HeldLetters | null = null;
@@ -76,17 +88,17 @@ export class PendingDeadLetters implements DeadLetterSink, LetterSender {
   /** True if some uncommitted letters may wait only for witnesses, whose return is reported up to a tick late. */
   private awaitsWitnesses = false;
   private readonly isReplicated: boolean;
-  /** `isHolding` at the end of the last turn. */
-  private wasHolding = false;
+  /** `hasWaiting` at the end of the last turn. */
+  private hadWaiting = false;
   private begunThisTurn = 0;
   private headBytesThisTurn = 0;
 
-  constructor(queue: ContentsOwner, owner: DeadLetterOwner, { deadLetters, limits, positions }: QueueContext) {
+  constructor(queue: ContentsOwner, owner: DeadLetterOwner, context: QueueContext) {
     this.queue = queue;
     this.owner = owner;
-    this.deadLetters = deadLetters;
-    this.limits = limits;
-    this.isReplicated = positions !== null;
+    this.context = context;
+    this.limits = context.limits;
+    this.isReplicated = context.positions !== null;
   }
 
   /** While true, expiry and length limits wait. The queue is woken when that ends. */
@@ -106,6 +118,30 @@ export class PendingDeadLetters implements DeadLetterSink, LetterSender {
     return this.heldCount > 0;
   }
 
+  get memoryBytes(): number {
+    return bytesOfHeld(this.heldCount);
+  }
+
+  get stranded(): LetterSums {
+    return (this.held !== null && this.flow?.stranded) || NO_LETTERS;
+  }
+
+  /**
+   * Stranded letters have the length limit for themselves, so they take no room from publishers. They may stay for ever, so
+   * they leave half of the node's memory to others. A letter without a mark would be delivered again after a restart.
+   */
+  shortageFor(count: number, bytes: number): 'length' | 'memory' | null {
+    if (this.owner.eviction.limits.isOver(count, bytes)) return 'length';
+    const { shares } = this.context;
+    const isNearlyEmpty = bytesOfHeld(count) <= this.limits.ownAsideMax * ENTRY_BYTES;
+    return count <= MARKED_COUNT_MAX && (isNearlyEmpty || shares.bytes < shares.roomBytes) ? null : 'memory';
+  }
+
+  /** Returns whether a message is a stranded letter without a route. */
+  leadsNowhere(item: QueuedMessage): boolean {
+    return this.stranded.count > 0 && this.held!.isUnrouted(item);
+  }
+
   get excess(): number {
     return this.owner.eviction.excess;
   }
@@ -120,13 +156,19 @@ export class PendingDeadLetters implements DeadLetterSink, LetterSender {
   }
 
   /** True while dead letters wait for a target or a route. */
-  get isHolding(): boolean {
+  private get hasWaiting(): boolean {
     return this.flow?.isHolding === true && (this.hasHeld || this.begunCount > 0);
   }
 
-  /** The letters that clients count among the messages of the queue, and that a purge removes. */
+  /** The same, but stranded letters do not count. */
+  get isHolding(): boolean {
+    return this.hasWaiting && !this.flow!.holdsOnlyStranded;
+  }
+
+  /** The letters that clients count among the messages of the queue. */
   get waitingCount(): number {
-    return this.isHolding ? this.heldCount + this.begunCount + this.letters.uncommitted.size : 0;
+    if (!this.isHolding) return 0;
+    return this.heldCount - this.stranded.count + this.begunCount + this.letters.uncommitted.size;
   }
 
   /** While true, expiry and length limits wait for a commit. */
@@ -161,7 +203,7 @@ export class PendingDeadLetters implements DeadLetterSink, LetterSender {
   }
 
   get flow(): DeadLetterFlow | null {
-    return this.deadLetters.flowOf(this.queue);
+    return this.context.deadLetters.flowOf(this.queue);
   }
 
   /** @param share the part of each limit that may be used */
@@ -250,7 +292,7 @@ export class PendingDeadLetters implements DeadLetterSink, LetterSender {
   /** @param hold the hold for targets or for a route that the letter has left. The letter has its content then */
   private begin(letter: Letter, hold: Hold | null): void {
     this.begunThisTurn++;
-    if (this.wasHolding) this.markWaiting(letter);
+    if (this.hadWaiting) this.markWaiting(letter);
     if (hold !== null || (letter.item.message !== null && this.letters.unread.size === 0)) this.publish(letter, hold);
     else {
       this.move(letter, 'unread');
@@ -299,10 +341,10 @@ export class PendingDeadLetters implements DeadLetterSink, LetterSender {
     if (wasInterrupted) this.onContent();
     if (this.hasHeld) this.held!.resume(this);
     // A letter that has left for a target before that stopped waits as long as the held ones.
-    const { isHolding, letters } = this;
-    if (isHolding && !this.wasHolding)
+    const { hasWaiting, letters } = this;
+    if (hasWaiting && !this.hadWaiting)
       for (const letter of [...letters.unread.values(), ...letters.sent.values()]) this.markWaiting(letter);
-    this.wasHolding = isHolding;
+    this.hadWaiting = hasWaiting;
     if (this.flow?.isOpen === false) this.flow.waitForRoom(this);
     else if (wasFull && this.isWitnessed && this.hasRoomInFlight(1) && !this.awaitsRoom) this.queue.wake();
   }
@@ -323,7 +365,10 @@ export class PendingDeadLetters implements DeadLetterSink, LetterSender {
 
   /** Checks the sums, in tests. */
   recount(): void {
-    invariant(this.waitingCount <= this.owner.inTransit.count, 'a dead letter stays in its queue');
+    invariant(
+      this.waitingCount + this.stranded.count <= this.owner.inTransit.count,
+      'a dead letter stays in its queue',
+    );
   }
 
   /**
@@ -331,7 +376,7 @@ export class PendingDeadLetters implements DeadLetterSink, LetterSender {
    * returned. A letter that was sent may still arrive.
    */
   purge(into: QueuedMessage[]): Sums {
-    if (!this.isHolding) return new Sums();
+    if (!this.hasWaiting) return new Sums();
     const { inTransit, pager, lanes } = this.owner;
     for (const { item } of Object.values(this.letters).flatMap((letters) => [...letters.values()])) {
       inTransit.remove(item);
@@ -360,8 +405,35 @@ export class PendingDeadLetters implements DeadLetterSink, LetterSender {
     if (!this.mayPublish) queue.wake(); // so that `nextTurn` follows
     // If it is repeated, a previous leader may have dead-lettered it, and failed before it settled the message.
     const { isRepeated: isSecond, position: token } = item;
-    this.deadLetters.publish({ queue, message, reason, isSecond, sink: this, token, deliveryCount, hold });
+    const sinceMs = hold === null ? null : this.takeSinceMs(letter, hold);
+    this.context.deadLetters.publish({
+      queue,
+      message,
+      reason,
+      isSecond,
+      sink: this,
+      token,
+      deliveryCount,
+      hold,
+      sinceMs,
+    });
   }
+
+  /** The log has no time of death. So a recovered letter counts from its deadline if it has expired, or else from its arrival. */
+  private takeSinceMs({ item, reason }: Letter, hold: Hold): number {
+    const nowMs = this.context.clock.monotonicMs();
+    if (hold === RECOVERED) {
+      const livedMs = reason === 'expired' ? Math.max(0, item.expiresAtMs - item.arrivedAtMs) : 0;
+      return nowMs - Math.max(0, this.owner.waitedMs(item) - livedMs);
+    }
+    const { sinceMs } = hold;
+    hold.sinceMs = nowMs;
+    return sinceMs;
+  }
+}
+
+function bytesOfHeld(count: number): number {
+  return count * HELD_BYTES + Math.min(count, MARKED_COUNT_MAX) * ROW_BYTES;
 }
 
 function noLetters(): Record<LetterState, Letters> {

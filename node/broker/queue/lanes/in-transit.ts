@@ -94,6 +94,12 @@ export class InTransit extends SparseList {
     this.held.add(position, position);
   }
 
+  /** Returns whether some message that is not held meets a condition. */
+  someUnderWay(isMet: (item: QueuedMessage) => boolean): boolean {
+    for (const item of this.values()) if (this.keepsObject(item) && isMet(item)) return true;
+    return false;
+  }
+
   /** Returns a held message. Returns null if it must be read first. */
   resume(position: number): QueuedMessage | null {
     const item = this.find(position);

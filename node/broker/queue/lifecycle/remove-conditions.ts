@@ -3,17 +3,23 @@
 import type { QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
 import { queueText } from '../../../../proto/base/text/resource-text.ts';
 import { type Refusal, UnmetCondition } from '../../base/refusal.ts';
-import type { QueueCounts, RemoveConditions } from '../queue.ts';
+import type { QueueCounts, QueueStatus, RemoveConditions } from '../queue.ts';
 
 /** Returns why a queue with these counts must not be deleted, or null. */
 export function removalRefusal(
   queue: QueueDefinition,
   { ifEmpty, ifUnused, check }: RemoveConditions,
-  { ready, unsettled, consumers, deadLetters = 0 }: QueueCounts,
+  {
+    ready,
+    unsettled,
+    consumers,
+    deadLetters = 0,
+    strandedLetters = 0,
+  }: QueueCounts & Pick<QueueStatus, 'strandedLetters'>,
 ): Refusal | null {
   if (ifEmpty && ready + deadLetters > 0) return new UnmetCondition(queueText(queue), 'not empty');
   if (ifUnused && consumers > 0) return new UnmetCondition(queueText(queue), 'in use');
-  return check?.(ready + unsettled) ?? null;
+  return check?.(ready + unsettled + strandedLetters) ?? null;
 }
 
 /** A deletion with a condition is valid only while the node that has checked it leads the queue. */

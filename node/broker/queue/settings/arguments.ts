@@ -63,8 +63,7 @@ export interface QueueSettings extends WorkSettings {
   /** '' is the default exchange. */
   readonly deadLetterExchange: string | null;
   readonly deadLetterRoutingKey: string | null;
-  /** The strategy at-least-once: dead letters that a target refuses are retried. */
-  readonly isDeadLetterKept: boolean;
+  readonly deadLetterStrategy: DeadLetterStrategy;
   /** Highest priority level; 0 for a queue without priorities. */
   readonly maxPriority: number;
   readonly isSingleActive: boolean;
@@ -77,6 +76,9 @@ export interface QueueSettings extends WorkSettings {
   readonly isDeduplicated: boolean;
   readonly behaviour: Behaviour;
 }
+
+/** Decides whether a dead letter waits if no queue takes it. With null, it waits while there is room. */
+export type DeadLetterStrategy = 'at-least-once' | 'at-most-once' | null;
 
 /** Returns true if the queue dead-letters the messages that it refuses. */
 export function deadLettersRefused({ overflow, deadLetterExchange }: QueueSettings): boolean {
@@ -298,6 +300,7 @@ export function effectiveSettings(definition: QueueDefinition, policy: Effective
   const maxBytes = numberSetting(table, policy, 'x-max-length-bytes');
   // As in RabbitMQ, at-least-once does not apply with drop-head, because the queue could not keep its limit.
   const isDropping = (maxLength !== null || maxBytes !== null) && !overflow?.startsWith('reject-publish');
+  const strategy = stringSetting(table, policy, 'x-dead-letter-strategy');
   const { retry, groups, maxUnacked, rate } = workSettings(definition, policy);
   // Otherwise, broad policies that were written for quorum queues would drop messages of classic queues.
   const isLimited = definition.type === 'quorum' || retry !== null || groups !== null;
@@ -313,7 +316,7 @@ export function effectiveSettings(definition: QueueDefinition, policy: Effective
     overflow: overflow === 'reject-publish' || overflow === 'reject-publish-dlx' ? overflow : 'drop-head',
     deadLetterExchange: stringSetting(table, policy, 'x-dead-letter-exchange'),
     deadLetterRoutingKey: stringSetting(table, policy, 'x-dead-letter-routing-key'),
-    isDeadLetterKept: !isDropping && stringSetting(table, policy, 'x-dead-letter-strategy') === 'at-least-once',
+    deadLetterStrategy: strategy === 'at-most-once' || (strategy === 'at-least-once' && !isDropping) ? strategy : null,
     // As in RabbitMQ, a queue with this argument has at least two priorities (behaviour 130).
     maxPriority: maxPriority === null ? 0 : Math.max(1, maxPriority),
     isSingleActive: isTrue(findField(table, 'x-single-active-consumer')),

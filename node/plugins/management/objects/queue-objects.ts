@@ -109,7 +109,7 @@ const STATISTICS_KEYS: readonly QueueKey[] = [
 const ADDITIONAL_KEYS = [
   ...['condition', 'oldest_ready_ms', 'effective_settings', 'replicas', 'sync_stopped'],
   ...['paused', 'held_by', 'message_groups', 'message_bytes_delayed'],
-  ...['drops', 'total_dead_letters_lost'],
+  ...['drops', 'total_dead_letters_lost', 'messages_dlx'],
 ].map(reported);
 
 export async function queueObjects(

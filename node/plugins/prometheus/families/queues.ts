@@ -96,6 +96,15 @@ export const queueCoarseMetrics: readonly QueueMetric[] = [
     smallWaitSeconds,
     'max',
   ),
+  objectGauge('warren_queue_dead_letters_waiting', 'Dead letters that wait in their source queue', ({ status }) =>
+    status.deadLettersWaitFor === undefined ? null : (status.deadLetters ?? 0) + (status.strandedLetters ?? 0),
+  ),
+  objectGauge(
+    'warren_queue_dead_letters_wait_seconds',
+    'Time for which a dead letter has waited in its source queue',
+    ({ status: { deadLettersWaitedMs: ms } }) => (ms === undefined ? null : ms / 1000),
+    'max',
+  ),
   ofWork('paused', 'Paused queues', ({ heldBy }) => heldBy === 'paused'),
   ofWork('limited', 'Queues whose messages wait for a rate or for max-unacked', isLimited),
   ofWork('held_back', 'Queues at the limit of delayed messages or groups', ({ heldBy }) => heldBy === 'set-aside'),

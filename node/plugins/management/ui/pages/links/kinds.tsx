@@ -20,6 +20,8 @@ export interface Link extends Partial<Record<Detail | `${Side}_${'uri' | 'queue'
   readonly forwarded: number;
   readonly pending: number;
   readonly failures?: number;
+  /** The messages that were dropped, because no binding of the destination has matched them. */
+  readonly unroutable?: number;
   readonly oldest_unconfirmed_ms: number;
   readonly last_error: string | null;
   readonly last_error_at: string | null;

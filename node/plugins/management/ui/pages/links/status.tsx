@@ -25,6 +25,7 @@ const FIGURES: readonly Column<Link>[] = [
   { title: 'State', cell: ({ task_state, node }) => <StateBadge state={task_state} title={node} /> },
   { title: 'Forwarded', isNumber: true, priority: 2, cell: ({ forwarded }) => <Count value={forwarded} /> },
   { title: 'Unconfirmed', isNumber: true, priority: 2, cell: unconfirmedOf },
+  { title: 'Dropped', isNumber: true, priority: 2, cell: ({ unroutable = 0 }) => <Count value={unroutable} /> },
   { title: 'Failures', isNumber: true, priority: 3, cell: ({ failures = 0 }) => <Count value={failures} /> },
 ];
 

@@ -52,6 +52,8 @@ export const queueColumns: readonly Column<Queue>[] = [
   summed('Unacked', 'messages_unacknowledged', { priority: 2 }),
   summed('Delayed', 'messages_delayed', { priority: 3 }),
   summed('Blocked', 'messages_blocked', OPTIONAL),
+  summed('Letters waiting', 'messages_dlx', OPTIONAL),
+  summed('Letters dropped', 'total_dead_letters_lost', { priority: 3 }),
   summed('In memory', 'messages_ram', OPTIONAL),
   summed('Persistent', 'messages_persistent', OPTIONAL),
   summed('Total', 'messages', OPTIONAL),

@@ -11,6 +11,8 @@ export type RateName = 'publish' | 'deliver_get' | 'redeliver' | 'ack';
 export type FigureName =
   | `${'messages' | 'message_bytes'}${'' | '_ready' | '_unacknowledged' | '_delayed' | '_ram' | '_persistent' | '_paged_out'}`
   | 'messages_blocked'
+  | 'messages_dlx'
+  | 'total_dead_letters_lost'
   | 'messages_ready_returned'
   | 'message_groups'
   | 'next_delayed_at'
