@@ -137,7 +137,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
   }
 
   get unsettledCount(): number {
-    return this.unsettled.count + this.contents.inTransit.count;
+    return this.unsettled.count + this.contents.inTransit.count - this.contents.pendingDeadLetters.stranded.count;
   }
 
   get consumerCount(): number {
@@ -584,8 +584,10 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     if (mustWait && this.askAgain(sink, token, () => this.purge(sink, token, check))) return;
     if (this.released.isRequeuing) this.returnSome(Number.POSITIVE_INFINITY);
     this.dispatcher.dispatchAndExpire();
-    const refusal = check?.(this.contents.waitingCount + this.contents.pendingDeadLetters.waitingCount) ?? null;
-    if (refusal === null) this.answerPurge(this.contents.purge(), sink, token);
+    const { waitingCount, stranded } = this.contents.pendingDeadLetters;
+    const unseenCount = stranded.count;
+    const refusal = check?.(this.contents.waitingCount + waitingCount + unseenCount) ?? null;
+    if (refusal === null) this.answerPurge(this.contents.purge() - unseenCount, sink, token);
     else sink.onQueueReply(this, token, { type: 'refused', refusal });
   }
 

@@ -289,6 +289,9 @@ export interface QueueStatus extends QueueCounts {
   readonly requeueLoop?: RequeueLoop;
   /** Only while dead letters wait for a queue that does not take them. Names that queue and its node. */
   readonly deadLettersWaitFor?: string;
+  readonly deadLettersWaitedMs?: number;
+  /** See `DeadLetterFlow.stranded`. They are part of neither `unsettled` nor `deadLetters`. Absent: none. */
+  readonly strandedLetters?: number;
   /** Only for a queue with delayed messages, groups or a limit on its deliveries. */
   readonly work?: WorkStatus;
 }

@@ -91,6 +91,9 @@ export class FakeDeadLetters implements DeadLetters {
   isLate = false;
   readonly isStalled = false;
   readonly isHolding = false;
+  readonly holdsOnlyStranded = false;
+  readonly stranded = { count: 0, bytes: 0 };
+  readonly waitedMs = 0;
   readonly waitsFor = null;
   private isRoomy = true;
   readonly waiting: DeadLetterSink[] = [];

@@ -46,6 +46,8 @@ export const numberColumns = [
   'taken',
   'work',
   'dead_letters_wait_for',
+  'dead_letters_waited_ms',
+  'messages_dlx_stranded',
   'large_message_waits_for',
 ] as const;
 
@@ -164,6 +166,8 @@ function numbersOf(row: NumberRow): QueueNumbers {
     ...(isObject(taken) && { taken: taken as TakenStatus }), // the same
     ...(isObject(work) && { work: work as WorkStatus }), // the same
     ...(typeof deadLettersWaitFor === 'string' && { deadLettersWaitFor }),
+    ...(typeof row.dead_letters_waited_ms === 'number' && { deadLettersWaitedMs: row.dead_letters_waited_ms }),
+    ...(Number(row.messages_dlx_stranded) > 0 && { strandedLetters: Number(row.messages_dlx_stranded) }),
     ...(Array.isArray(readers) && { slowReaders: readers.map(String) }),
     state: String(row.state),
     totals,

@@ -44,6 +44,9 @@ export interface QueueNumbers {
   readonly requeueLoop?: RequeueLoop;
   readonly taken?: TakenStatus;
   readonly deadLettersWaitFor?: string;
+  readonly deadLettersWaitedMs?: number;
+  /** The dead letters that wait only while there is room. They are not part of `unsettled`. */
+  readonly strandedLetters?: number;
   /** The connections whose unread messages keep a large one of this queue waiting. */
   readonly slowReaders?: readonly string[];
   readonly work?: WorkStatus;
@@ -74,6 +77,8 @@ export interface DeadLetterTarget {
   /** Null: each message keeps its own key. */
   readonly routingKey: string | null;
   readonly exists: boolean;
+  /** True if the exchange drops the letters that its bindings do not match. */
+  readonly isFilter?: boolean;
   /** Queues that get the dead letters. Null if that depends on the key or the headers of each message. */
   readonly queues: readonly string[] | null;
   /** The cycle of queues through which dead letters return, from this queue to this queue. Null if there is none. */

@@ -46,8 +46,6 @@ import { Intake, PersistentSum } from './intake.ts';
 
 /** Maximum number of purged messages that are settled in one turn. */
 const PURGED_PER_TURN_MAX = 16_384;
-/** The memory of a held dead letter without its content. */
-const HELD_BYTES = 16;
 
 export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, RequeuerOwner, DeduplicatedContents {
   readonly lanes: ReadyLanes;
@@ -138,7 +136,7 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
     const count = this.queue.unsettled.count + (this.delayed?.count ?? 0) + this.lanes.unloadedCount;
     const otherBytes =
       (this.groups?.memoryBytes ?? 0) + (this.deduplication?.memoryBytes ?? 0) + (this.schedule?.indexBytes ?? 0);
-    this.share.set(count * ENTRY_BYTES + this.pendingDeadLetters.heldCount * HELD_BYTES + otherBytes);
+    this.share.set(count * ENTRY_BYTES + this.pendingDeadLetters.memoryBytes + otherBytes);
   }
 
   /** The number of messages that wait for a consumer or for their due time. Length limits apply to them. */

@@ -40,14 +40,14 @@ export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number
   const isIdle = nowMs - queue.lastActiveMs >= IDLE_AFTER_MS;
   const state = contents.flow.isFull ? 'flow' : isIdle ? 'idle' : 'running';
   const requeueLoop = contents.requeuer.requeueLoop(messageTimeMs);
-  const deadLettersWaitFor = contents.pendingDeadLetters.flow?.waitsFor;
-  const deadLetters = contents.pendingDeadLetters.waitingCount;
+  const { flow, stranded, waitingCount: deadLetters } = contents.pendingDeadLetters;
+  const deadLettersWaitFor = flow?.waitsFor;
   const work = workOf(queue, messageTimeMs, wallMs);
   return {
     ready: contents.waitingCount - (work?.delayed ?? 0),
-    unsettled: unsettled.count + contents.inTransit.count,
+    unsettled: unsettled.count + contents.inTransit.count - stranded.count,
     readyBytes: contents.waitingBytes - (work?.delayedBytes ?? 0),
-    unsettledBytes: unsettled.bytes + contents.inTransit.bytes,
+    unsettledBytes: unsettled.bytes + contents.inTransit.bytes - stranded.bytes,
     persistent: contents.persistent.count,
     persistentBytes: contents.persistent.bytes - contents.lanes.overcountedBytes,
     inMemory: totals.memoryCount + contents.pager.memoryCount,
@@ -61,7 +61,8 @@ export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number
     state: queue.isDeleted ? 'down' : work?.heldBy === 'paused' ? 'paused' : state,
     idleSinceMs: isIdle ? queue.lastActiveMs : null,
     ...(requeueLoop && { requeueLoop }),
-    ...(deadLettersWaitFor && { deadLettersWaitFor }),
+    ...(deadLettersWaitFor && { deadLettersWaitFor, deadLettersWaitedMs: flow.waitedMs }),
+    ...(stranded.count > 0 && { strandedLetters: stranded.count }),
     ...(deadLetters > 0 && { deadLetters }),
     ...(work && { work }),
   };
