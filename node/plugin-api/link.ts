@@ -106,7 +106,8 @@ export interface Forwarding {
   readonly limit?: number;
   /**
    * If true, an unroutable message is sent again after `prepare`, or fails the run without it. Otherwise, it is dropped.
-   * A function gets the message as the destination has returned it.
+   * A function gets the message as the destination has returned it, and tells whether its address is fixed. A message with
+   * its own key is then sent again too, if the destination is Warren and the exchange has no binding.
    */
   readonly isRouteRequired?: boolean | ((returned: ForwardedMessage) => boolean);
   /** If true, a message without a delivery mode becomes persistent. AMQP does not tell whether its source has stored it. */

@@ -55,6 +55,7 @@ const LABELS: Readonly<Record<Severity, Readonly<Record<string, string>>>> = {
   problem: {
     clock: 'Wrong clock',
     'dead-letter-exchange-missing': 'Losing messages',
+    'dead-letters-overdue': 'Dead letters',
     'dead-letters-stuck': 'No route',
     'dead-letters-unroutable': 'Losing messages',
     'invalid-policy': 'Invalid',
@@ -75,8 +76,10 @@ const LABELS: Readonly<Record<Severity, Readonly<Record<string, string>>>> = {
     'consumer-paused': 'Slow',
     'consumer-timeout': 'Near timeout',
     'credit-withheld': 'Throttled',
+    'dead-letter-exchange-missing': 'No route',
     'dead-letters-held': 'Dead letters',
     'dead-letters-lost': 'Lost messages',
+    'dead-letters-unroutable': 'No route',
     'dropped-delivery-limit': 'Lost messages',
     'dropped-rejected': 'Lost messages',
     'features-disabled': 'Upgrade open',

@@ -37,7 +37,7 @@ export interface DeletionContext extends Comparison {
 export async function queueLoss(step: Destruction, context: DeletionContext): Promise<Outcome> {
   const { loss, messages, outcomeOf } = await counted(step, context);
   const [delayed, dead] = [sumOf(loss.rows, 'messages_delayed'), sumOf(loss.rows, 'messages_dlx')];
-  const held = sumOf(loss.rows, 'messages_unacknowledged') - dead;
+  const held = sumOf(loss.rows, 'messages_unacknowledged') + sumOf(loss.rows, 'messages_dlx_stranded') - dead;
   if (step.type === 'purge-queue') {
     return outcomeOf(`${messages} will be lost.`, [
       delayed > 0 && note('delayed', `This includes ${count(delayed, 'delayed message')}.`),
