@@ -27,6 +27,7 @@ import type { ClientWatch, Identity, Publisher, PublisherSink, Route } from '../
 import { PublishResult } from '../front-end/session.ts';
 import type { BrokerMeters, PublishMeters } from '../meters/broker-meters.ts';
 import type { Queue } from '../queue/queue.ts';
+import { endsUnbound } from '../topology/forwarding-rule.ts';
 import type { Router } from '../topology/router.ts';
 import type { Topology } from '../topology/topology.ts';
 import type { Vhost } from '../topology/vhost.ts';
@@ -223,6 +224,10 @@ export class BrokerPublisher implements Publisher {
     const bytes = earlierBytes + sharedBytes + bodyBytes * (own.length - sharing);
     this.writer.blockWhile(() => this.alarmFor(route, message) ?? peerAlarms.reasonForCommit(own, bytes));
     return bytes;
+  }
+
+  endsUnbound(route: PublisherRoute, message: Message): boolean {
+    return endsUnbound(route.vhost, this.walk(route, message).exchanges);
   }
 
   mayStore(route: PublisherRoute, message: Message): boolean {
