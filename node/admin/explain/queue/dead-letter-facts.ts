@@ -3,6 +3,7 @@
  */
 import type { Exchange } from '../../../broker/exchange/exchange.ts';
 import type { LiveQueue } from '../../../broker/queue/live-queue.ts';
+import { endsUnbound, isPassedOver } from '../../../broker/topology/forwarding-rule.ts';
 import type { Vhost } from '../../../broker/topology/vhost.ts';
 import { storingSteps, walkRoute } from '../route/route-walk.ts';
 import type { DeadLetterTarget } from './queue-state.ts';
@@ -16,10 +17,13 @@ const WILDCARD = /(^|\.)[*#](\.|$)/;
 export function deadLetterTarget(vhost: Vhost, queue: LiveQueue): DeadLetterTarget | null {
   const { deadLetterExchange: exchange, deadLetterRoutingKey: routingKey } = queue.settings;
   if (exchange === null) return null;
+  const live = vhost.exchanges.get(exchange);
   return {
     exchange,
     routingKey,
-    exists: vhost.exchanges.has(exchange),
+    exists: live !== undefined,
+    isFilter:
+      live !== undefined && isPassedOver({ hasOwnKey: routingKey === null, isUnbound: endsUnbound(vhost, [live]) }),
     queues: queuesAfter(vhost, queue),
     cycle: cycleOf(vhost, queue),
   };
