@@ -370,6 +370,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   /** Call it after each reading of the free space. Pass null if the disk is not monitored. */
   onDiskSpace(space: DiskSpace | null): void {
     this.diskSpace = space;
+    this.peerAlarms.diskLimitBytes = space?.limitBytes ?? 0;
     this.alarms.setDiskRoom(space && shareDisk(space, () => this.diskHolders()), space?.isLow === true);
   }
 

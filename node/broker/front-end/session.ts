@@ -161,6 +161,8 @@ export interface Publisher {
    * @param message null if it is not known yet; the result is then true for a route that depends on it
    */
   wouldRoute(route: Route, message: Message | null): boolean;
+  /** Returns whether the way of a message ends in an exchange without a binding (topology/forwarding-rule.ts). */
+  endsUnbound(route: Route, message: Message): boolean;
   /** Returns the queues that `publish` would give the message to. */
   queuesFor(route: Route, message: Message): readonly Queue[];
   /** Returns why a queue of the message is blocked, or null. */
