@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import type { Preview } from '../../node/admin/previews/preview.ts';
+import { Holds } from '../../node/broker/dead-letter/holds.ts';
 import { fill, numbers, startWithChannel } from '../plugins/management/messages/support.ts';
 import { getOne } from '../plugins/prometheus/support/metrics-node.ts';
 import { scrape } from '../plugins/prometheus/support/scrape.ts';
@@ -81,11 +82,39 @@ test('each drop has a counter, a metric and a finding, and the totals add up', a
 test('a dead letter is no drop, unless it reaches no queue', async (context) => {
   const { channel, declare, take, finding, metric } = await start(context);
   await declare('q', { 'dead-letter-exchange': 'amq.direct' });
+  await channel.bindQueue('q', 'amq.direct', 'other');
   await fill(channel, 'q', numbers(2));
   channel.reject(await take('q'), false);
   const evidence = ['0 acknowledged', '1 dead-lettered, 1 of them to no queue'];
   await eventually(evidence, async () => (await finding('q', 'totals'))?.evidence);
   assert.deepEqual([await metric('rejected'), (await finding('q', 'dead-letters-lost'))?.severity], [0, 'warning']);
+});
+
+test('letters that have waited for an hour are named with both remedies, and a deletion counts them', async (context) => {
+  const { api, node, channel, declare, take, setPolicy, preview } = await start(context);
+  const full = { 'dead-letter-exchange': '', 'dead-letter-routing-key': 'full' };
+  const dropping = { ...full, 'dead-letter-strategy': 'at-most-once' };
+  const row = () => api.ok('GET', '/api/queues/%2F/q?columns=messages,messages_dlx,total_dead_letters_lost');
+  await declare('full', { 'max-length': 0, overflow: 'reject-publish' }, 'classic');
+  await declare('q', full);
+  await fill(channel, 'q', numbers(1));
+  channel.reject(await take('q'), false);
+  await eventually({ messages: 0, messages_dlx: 1, total_dead_letters_lost: 0 }, row);
+  assert.deepEqual(await outline(api), []);
+
+  context.mock.getter(Holds.prototype, 'waitedMs', () => 3_600_000);
+  const [{ severity, sentence, advice } = assert.fail()] = await findingsOf(api, 'cluster');
+  assert.deepEqual(
+    [severity, sentence],
+    ['problem', "Dead letters have waited 1 hour for queue 'full' in vhost '/' (full)."],
+  );
+  assert.match(advice, /when that queue takes messages again.*"dead-letter-strategy": "at-most-once"/);
+  assert.equal((await scrape(node, '/metrics')).sum('warren_queue_dead_letters_wait_seconds'), 3600);
+  assert.equal((await api.ok('GET', '/api/preview/queues/%2F/q/delete?if-empty=true')).dropped_messages, 1);
+  assert.match(JSON.stringify(await preview(dropping, 'q&priority=1')), /includes those of the 1 waiting/);
+
+  await setPolicy('q', dropping);
+  await eventually({ messages: 0, messages_dlx: 0, total_dead_letters_lost: 1 }, row);
 });
 
 test('the messages of a deleted or expired queue are counted for the node', async (context) => {

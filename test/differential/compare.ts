@@ -7,6 +7,7 @@
  */
 import type { BrokerAddress } from '../support/raw-client/connection.ts';
 import { Typed } from '../support/raw-client/table.ts';
+import { DROPPING_PREFIX, hasLateTargets } from './exemptions.ts';
 import { withoutKeptCopies } from './kept-copies.ts';
 import { type Outcome, Player } from './player.ts';
 import type { Script, Step } from './script.ts';
@@ -93,7 +94,7 @@ export class Comparison {
 
   private async both(script: Script, pauseMs: number, RabbitPlayer = Player): Promise<readonly [Outcome, Outcome]> {
     this.runCount += 1;
-    const prefix = `d${this.runId}${this.runCount}-`;
+    const prefix = `${hasLateTargets(script) ? DROPPING_PREFIX : 'keep'}${this.runId}${this.runCount}-`;
     const [warren, rabbit] = await Promise.all([
       new Player(this.warren, prefix, pauseMs).play(script),
       new RabbitPlayer(this.rabbit, prefix, pauseMs).play(script),

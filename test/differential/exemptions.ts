@@ -90,6 +90,24 @@ export function withoutRefusedCommits(script: Script): Script {
   });
 }
 
+/** Warren has `DROPPING_POLICY` for the queues whose names begin like this. */
+export const DROPPING_PREFIX = 'drop';
+export const DROPPING_POLICY = { 'dead-letter-strategy': 'at-most-once' };
+
+/**
+ * Returns whether a dead letter may get a route or room after its death. RabbitMQ has dropped it by then, and Warren does so
+ * only with `DROPPING_POLICY`. The other scripts show that clients do not notice the letters that Warren keeps.
+ */
+export function hasLateTargets(script: Script): boolean {
+  const tables = tablesOf(script);
+  if (!tables.some((table) => 'x-dead-letter-exchange' in table)) return false;
+  const later = script.slice(script.findIndex((step) => step.kind === 'publish'));
+  return (
+    tables.some((table) => /^reject/.test(Object(table)['x-overflow'])) ||
+    later.some((step) => step.kind === 'method' && /declare|bind/.test(step.name))
+  );
+}
+
 /** RabbitMQ refuses times of more than ten years. Released versions of Warren accept them. */
 export function withoutEndlessTimes(table: TableObject): TableObject {
   const isEndless = (key: string): boolean => /^x-(expires|message-ttl)$/.test(key) && table[key] === 2 ** 53;

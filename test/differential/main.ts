@@ -13,6 +13,7 @@ import { RabbitControl, RabbitNode } from '../support/broker/rabbit.ts';
 import { startWarren } from '../support/broker/warren-node.ts';
 import type { BrokerAddress } from '../support/raw-client/connection.ts';
 import { Comparison } from './compare.ts';
+import { DROPPING_POLICY, DROPPING_PREFIX } from './exemptions.ts';
 import { FLAVOUR_NAMES, type Flavour, SAMPLE, scriptOf } from './generate.ts';
 import { startOtherNode } from './other-node.ts';
 import { comparePermissions, PERMISSION_CASES } from './permissions.ts';
@@ -67,6 +68,7 @@ async function compare(): Promise<void> {
   if (nodes.includes('single')) {
     const warren = await startWarren({ settings: {}, isDurable: false });
     stops.push(() => warren.stop());
+    await warren.admin.setQueuePolicy(`^${DROPPING_PREFIX}`, DROPPING_POLICY);
     comparisons.set('single', new Comparison(warren.address, rabbit.address));
     if (options.flavour === undefined && !options.sample) await countPermissions(warren, rabbit);
   }

@@ -8,6 +8,7 @@ import assert from 'node:assert/strict';
 import { control, type LocalCluster, PATIENT_CLUSTER } from '../clustered/support/local-cluster.ts';
 import { connect } from '../support/raw-client/connect.ts';
 import type { BrokerAddress } from '../support/raw-client/connection.ts';
+import { DROPPING_POLICY, DROPPING_PREFIX } from './exemptions.ts';
 
 const KINDS_OF_QUEUES = [
   { queue: 'q1' },
@@ -20,8 +21,15 @@ export async function startOtherNode(cluster: LocalCluster): Promise<BrokerAddre
   await control(node, 'stop_app');
   await control(node, 'change_cluster_node_type', 'ram');
   await control(node, 'start_app');
-  await control(node, 'set_policy', 'one', '.*', '{"ha-mode":"exactly","ha-params":1}');
-  await control(node, 'set_policy', '--priority=1', 'all', 'q2$', '{"ha-mode":"all"}');
+  const [one, all] = [{ 'ha-mode': 'exactly', 'ha-params': 1 }, { 'ha-mode': 'all' }];
+  const policies = [
+    ['.*', one],
+    ['q2$', all],
+    [`^${DROPPING_PREFIX}`, { ...one, ...DROPPING_POLICY }],
+    [`^${DROPPING_PREFIX}.*q2$`, { ...all, ...DROPPING_POLICY }],
+  ] as const;
+  for (const [i, [pattern, definition]] of policies.entries())
+    await control(node, 'set_policy', `--priority=${i}`, `p${i}`, pattern, JSON.stringify(definition));
   const port = Number(/port: (\d+), protocol: amqp,/.exec(await control(node, 'status'))?.[1]);
   const address = { host: '127.0.0.1', port };
 

@@ -282,6 +282,7 @@ test('a get has every acknowledgement mode, and asks before it removes messages'
   }
   await see('No ready messages');
   await declare('unbound', ['m0'], { 'x-dead-letter-exchange': 'amq.direct' });
+  await api.ok('POST', '/api/bindings/%2F/e/amq.direct/q/got', { routing_key: 'other' });
   await browse('unbound');
   await page.getByLabel('Ack mode').selectOption('Reject and dead-letter');
   await page.getByRole('button', { name: 'Get messages' }).click();

@@ -45,7 +45,7 @@ async function open(path: string): Promise<void> {
 
 async function noteProblems(): Promise<void> {
   const errors = await page.locator('#debug p').allTextContents();
-  // Warren does not report `messages_dlx`, the fifth count of a quorum queue.
+  // Warren reports `messages_dlx`, the fifth count of a quorum queue, only on request.
   const shown = (await page.locator('#outer').innerText()).replace(/^Messages (\t\d+){4}\tNaN$/m, '');
   const missing = shown.match(/.*(undefined|NaN|\[object).*/g) ?? [];
   problems.push(...[...errors, ...missing].map((text) => `${page.url()}: ${text.slice(0, 300)}`));

@@ -80,6 +80,19 @@ test('messages that move during a backup', async (context) => {
     });
   }
 
+  await context.test(
+    'a rejected job without a route is left out, because a restore would deliver it again',
+    async () => {
+      const channel = await newVhost('nowhere');
+      await channel.assertQueue('from', to('missing'));
+      await fill(channel, 'from', jobs(52));
+      await rejectAll(channel, 'nowhere');
+      await addLong(channel);
+      const file = await backup(node, async () => {}, '-p', 'nowhere');
+      assert.deepEqual(savedTexts(file).filter(isJob), jobs(52).slice(50));
+    },
+  );
+
   await context.test('messages that return to the tail without end are saved once', async () => {
     const channel = await newVhost('tail');
     await addLong(channel);

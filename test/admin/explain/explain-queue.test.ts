@@ -234,6 +234,13 @@ const situations: readonly (readonly [
   [
     'the dead-letter exchange is missing',
     letters({ exists: false }),
+    'warning',
+    'dead-letter-exchange-missing',
+    "Dead letters wait in this queue while there is room: the dead-letter exchange 'dlx' does not exist in vhost '/'.",
+  ],
+  [
+    'the dead-letter exchange of at-most-once is missing',
+    { ...settings({ deadLetterStrategy: 'at-most-once' }), ...letters({ exists: false }) },
     'problem',
     'dead-letter-exchange-missing',
     "Dead letters are lost: the dead-letter exchange 'dlx' does not exist in vhost '/'.",
@@ -241,13 +248,20 @@ const situations: readonly (readonly [
   [
     'nothing is bound to the dead-letter exchange',
     letters({ queues: [] }),
+    'warning',
+    'dead-letters-unroutable',
+    "Dead letters wait in this queue while there is room: exchange 'dlx' has no queue for them.",
+  ],
+  [
+    'the bindings of the dead-letter exchange match none of its letters',
+    letters({ queues: [], isFilter: true }),
     'problem',
     'dead-letters-unroutable',
     "Dead letters are lost: exchange 'dlx' has no queue for them.",
   ],
   [
     'at-least-once has no route',
-    { ...settings({ isDeadLetterKept: true }), ...letters({ queues: [] }) },
+    { ...settings({ deadLetterStrategy: 'at-least-once' }), ...letters({ queues: [] }) },
     'problem',
     'dead-letters-stuck',
     "Dead letters stay in this queue: exchange 'dlx' has no queue for them.",

@@ -17,8 +17,6 @@ import { queueRequest, World } from '../support/world.ts';
 const text = (v: string): FieldValue => ({ t: 'S', v });
 const { pending, accepted, rejected, moved, unavailable } = PublishOutcome;
 
-const AT_MOST_ONCE: FieldTable = [['x-dead-letter-strategy', text('at-most-once')]];
-
 class Graveyard {
   readonly world: World;
   readonly answered: number[] = [];
@@ -40,6 +38,12 @@ class Graveyard {
     if (routingKey !== null) table.push(['x-dead-letter-routing-key', text(routingKey)]);
     await this.world.session().declareQueue(queueRequest(name, { arguments: table }));
     return this.world.queue(name);
+  }
+
+  /** Declares a queue with the strategy at-most-once. */
+  dropping(name: string, exchange: string, routingKey: string | null = null): Promise<FakeQueue> {
+    this.world.policies.byName.set(name, { 'dead-letter-strategy': 'at-most-once' });
+    return this.queue(name, exchange, routingKey);
   }
 
   async bind(source: string, destination: string, routingKey: string): Promise<void> {
@@ -145,9 +149,9 @@ test('behaviour 133: without a dead-letter routing key the original keys are use
 test('behaviour 135: with at-most-once, a message is dropped if its dead-letter exchange is missing, or routes to no queue', async () => {
   const yard = new Graveyard();
   for (const queue of [
-    await yard.queue('a', 'missing', null, AT_MOST_ONCE),
-    await yard.queue('b', 'amq.direct', 'nobody', AT_MOST_ONCE),
-    await yard.queue('d', 'amq.direct', 'x'.repeat(300), AT_MOST_ONCE),
+    await yard.dropping('a', 'missing'),
+    await yard.dropping('b', 'amq.direct', 'nobody'),
+    await yard.dropping('d', 'amq.direct', 'x'.repeat(300)),
   ]) {
     yard.die(queue, dying());
   }
@@ -156,9 +160,9 @@ test('behaviour 135: with at-most-once, a message is dropped if its dead-letter 
 
 test('dropped dead letters are counted, and each reason is logged', async () => {
   const yard = new Graveyard();
-  const lonely = await yard.queue('lonely', 'missing', null, AT_MOST_ONCE);
+  const lonely = await yard.dropping('lonely', 'missing');
   const circle = await yard.queue('circle', '', 'circle');
-  const long = await yard.queue('long', 'amq.direct', 'x'.repeat(300), AT_MOST_ONCE);
+  const long = await yard.dropping('long', 'amq.direct', 'x'.repeat(300));
   for (const queue of [lonely, circle, long, circle]) yard.die(queue, dying(), 'expired');
   assert.deepEqual(
     [lonely, circle, long].map((queue) => queue.counters.deadLettersLost),
@@ -178,7 +182,7 @@ test('with at-most-once, dead letters to an exchange of an unknown type are drop
     type: 'declare-exchange',
     exchange: exchange({ name: 'later', type: 'x-unknown' }),
   });
-  yard.die(await yard.queue('source', 'later', null, AT_MOST_ONCE), dying(), 'expired');
+  yard.die(await yard.dropping('source', 'later'), dying(), 'expired');
   assert.deepEqual(yard.answered, [1]);
   yard.pass(1000);
   assert.deepEqual(yard.world.notes, [
@@ -215,7 +219,7 @@ test('the source queue is notified only when every target has the dead letter', 
 
 test("with at-most-once, a dead letter is dropped if its target refuses it, and retried if the target's leader has moved", async () => {
   const yard = new Graveyard();
-  const source = await yard.queue('source', '', 'target', AT_MOST_ONCE);
+  const source = await yard.dropping('source', '', 'target');
   const target = await yard.queue('target');
   target.outcomes = [rejected];
   yard.die(source, dying());

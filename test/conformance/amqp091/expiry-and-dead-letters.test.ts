@@ -338,13 +338,15 @@ describe('dead letters', { concurrency: true }, () => {
     }
   });
 
-  test('[135] a dead letter for a missing exchange is dropped without an error', async (t) => {
+  test('[135] a dead letter for a missing exchange causes no error, and its queue counts as empty', async (t) => {
     const channel = await broker.channel(t);
     const queue = await channel.declareQueue({ arguments: { 'x-dead-letter-exchange': uniqueName('missing') } });
     channel.publishTo(queue, 'a');
     channel.reject((await channel.mustGet(queue)).deliveryTag, { requeue: false });
     await channel.expectSilence(queue);
     assert.equal(await channel.get(queue), null);
+    assert.deepEqual(await channel.inspect(queue), { messages: 0, consumers: 0 });
+    await channel.call('queue.delete', { queue, ifEmpty: true });
   });
 
   test('[135] [136] a dead letter through the default exchange has an empty exchange, the queue name as key, and is not redelivered', async (t) => {

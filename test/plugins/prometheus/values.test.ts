@@ -98,7 +98,11 @@ test('dead messages are counted by reason, and by whether their queue has a dead
   }
   channel.reject(await getOne(channel, 'rejecting'), false);
   const prefix = 'rabbitmq_global_messages_dead_lettered_';
-  const scraped = await scrapeUntil(node, { warren_queue_dead_letters_lost_total: 2, [`${prefix}expired_total`]: 3 });
+  const scraped = await scrapeUntil(node, {
+    warren_queue_dead_letters_lost_total: 1,
+    warren_queue_dead_letters_waiting: 1,
+    [`${prefix}expired_total`]: 3,
+  });
   scraped.assertSums(prefix, { dead_letter_strategy: 'disabled' }, { expired_total: 3, maxlen_total: 2 });
   scraped.assertSums(prefix, { dead_letter_strategy: 'at_least_once' }, { rejected_total: 1, maxlen_total: 1 });
 });

@@ -67,10 +67,10 @@ test('operating shovels', async (t) => {
       ...{ blocked_status: 'running', forwarded: 1, pending: 0, remaining: 'unlimited' },
     });
     const [row] = JSON.parse((await control('shovel_status --formatter json')).out);
-    const columns = ['name', 'state', 'source_queue', 'destination', 'forwarded', 'termination_reason'];
+    const columns = ['name', 'state', 'source_queue', 'destination', 'forwarded', 'dropped', 'termination_reason'];
     assert.deepEqual(
       columns.map((column) => row[column]),
-      [name, 'running', from, uri, 1, ''],
+      [name, 'running', from, uri, 1, 0, ''],
     );
     const path = `/api/shovels/vhost/%2F/${name}`;
     assert.equal((await api.ok('GET', path)).value['dest-uri'], uri.replace('//', '//***@'));

@@ -36,6 +36,12 @@ export class WarrenAdmin implements BrokerAdmin {
     await this.setPermissions('guest', name, ALL_PERMISSIONS);
   }
 
+  /** Sets a policy in the default vhost, whose name is its pattern. */
+  async setQueuePolicy(pattern: string, definition: object): Promise<void> {
+    const policy = { vhost: '/', name: pattern, pattern, definition: JSON.stringify(definition), priority: 0 };
+    await this.node().admin.policies.set({ ...policy, applyTo: 'queues' }, false);
+  }
+
   async deleteVhost(name: string): Promise<void> {
     await this.node().admin.vhosts.delete(name);
   }

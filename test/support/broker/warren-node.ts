@@ -8,7 +8,6 @@ import { lateQueues } from '../queues/late-queue.ts';
 import { movedQueues } from '../queues/moved-queue.ts';
 import type { BrokerAddress } from '../raw-client/connection.ts';
 import { temporaryFolder } from '../temporary-folder.ts';
-import type { BrokerAdmin } from './admin.ts';
 import { WarrenAdmin } from './warren-admin.ts';
 
 /** The part of the module that tests use. */
@@ -32,7 +31,7 @@ interface StartOptions {
 
 export interface RunningWarren {
   readonly address: BrokerAddress;
-  readonly admin: BrokerAdmin;
+  readonly admin: WarrenAdmin;
   stop(): Promise<void>;
   restart(): Promise<void>;
 }

@@ -23,7 +23,7 @@ type Mode = (typeof MODES)[number][0];
 /** The consequences of the modes that remove messages. */
 const LOSSES: Partial<Record<Mode, string>> = {
   ack_requeue_false: 'The messages will be shown here once, and then they are lost.',
-  reject_requeue_false: 'The messages will be dead-lettered. Those that reach no queue are lost.',
+  reject_requeue_false: 'The messages will be dead-lettered. Those that reach no queue may be lost.',
 };
 const COUNT_MAX = 1000;
 
