@@ -477,13 +477,18 @@ test('the deletion of a vhost counts the messages that wait for its shovel in an
 });
 
 test('the preview of a rejection counts the dead letters that find no queue or no room', async () => {
-  for (const [values, says, lost] of [
+  for (const [values, says, lost, waiting = 0] of [
     [{}, /3 messages will be lost, because the queue has no dead-letter exchange/, 3],
-    [{ deadLetterExchange: 'none' }, /exchange 'none' does not exist/, 3],
+    [
+      { deadLetterExchange: 'none' },
+      /3 messages will wait while there is room, because exchange 'none' does not/,
+      0,
+      3,
+    ],
     [{ deadLetterExchange: 'amq.direct' }, /^1 of the next 3 .*2 messages will be lost.*routing keys: 'b', 'c'\.$/s, 2],
     [{ deadLetterExchange: 'amq.direct', deadLetterRoutingKey: 'a' }, /^3 of the next 3 [^\n]*$/, 0],
-    [{ deadLetterExchange: '', deadLetterRoutingKey: 'small' }, /^1 of .*2 messages will be lost.*'small' is full/s, 2],
-    [{ deadLetterExchange: 'amq.match' }, /^1 of .*2 messages will be lost.*2 queues are full: /s, 2],
+    [{ deadLetterExchange: '', deadLetterRoutingKey: 'small' }, /^1 of .*2 messages will wait.*'small' is full/s, 0, 2],
+    [{ deadLetterExchange: 'amq.match' }, /^1 of .*2 messages will wait.*2 queues are full: /s, 0, 2],
     [{ deadLetterExchange: 'amq.topic' }, /^3 of the next 3 [^\n]*$/, 0],
   ] as const) {
     const scene = await newScene();
@@ -501,7 +506,7 @@ test('the preview of a rejection counts the dead letters that find no queue or n
     assert.match(summaryLines(preview).join('\n'), says);
     assert.equal(preview.dropped_messages, lost);
     await api.ok('POST', `/api/queues/${v}/jobs/get`, { count: 3, ackmode: 'reject_requeue_false', encoding: 'auto' });
-    await eventually(9 - lost, async () => (await totalsOf(scene)).messages);
+    await eventually(9 - lost - waiting, async () => (await totalsOf(scene)).messages);
   }
 });
 
