@@ -63,6 +63,8 @@ export interface RecoveredLane {
   readonly handedOutBelow: number;
   /** No message at or above this position has a due time. Absent if no message of the queue has one. */
   readonly delayedBelow?: number;
+  /** The same for the messages that are stored as dead. */
+  readonly deadBelow?: number;
   /** The scheduled messages of the queue that were about to be due. */
   readonly dueSoon?: readonly number[];
 }

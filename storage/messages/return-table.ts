@@ -129,16 +129,26 @@ export class ReturnTable {
 }
 
 /** Returns the fields of a RecoveredLane that follow from the due times in these rows. */
-export function delayedPart(pages: ReturnPages): { readonly delayedBelow?: number; readonly dueSoon?: number[] } {
+export function delayedPart(pages: ReturnPages): {
+  readonly delayedBelow?: number;
+  readonly deadBelow?: number;
+  readonly dueSoon?: number[];
+} {
   const dueSoon: number[] = [];
-  let delayedBelow = 0;
+  let [delayedBelow, deadBelow] = [0, 0];
   for (const rows of pages) {
     for (let at = 0; at < rows.length; at += RETURN_ROW_LENGTH) {
+      const isDead = rows[at + 3] !== 0 && rows[at + 3]! <= DEATH_REASONS.length;
       if (rows[at + 1] === 0 && rows[at + 3]! > DEATH_REASONS.length) dueSoon.push(rows[at]!);
       else if (rows[at + 3] !== 0) delayedBelow = rows[at]! + 1;
+      if (isDead) deadBelow = rows[at]! + 1;
     }
   }
-  return { ...(delayedBelow > 0 && { delayedBelow }), ...(dueSoon.length > 0 && { dueSoon }) };
+  return {
+    ...(delayedBelow > 0 && { delayedBelow }),
+    ...(deadBelow > 0 && { deadBelow }),
+    ...(dueSoon.length > 0 && { dueSoon }),
+  };
 }
 
 function isEqual(page: readonly number[] | undefined, rows: readonly number[], from: number, until: number): boolean {

@@ -91,7 +91,7 @@ test('a dead letter is no drop, unless it reaches no queue', async (context) => 
 });
 
 test('letters that have waited for an hour are named with both remedies, and a deletion counts them', async (context) => {
-  const { api, node, channel, declare, take, setPolicy, preview } = await start(context);
+  const { api, node, channel, declare, take, finding, setPolicy, preview } = await start(context);
   const full = { 'dead-letter-exchange': '', 'dead-letter-routing-key': 'full' };
   const dropping = { ...full, 'dead-letter-strategy': 'at-most-once' };
   const row = () => api.ok('GET', '/api/queues/%2F/q?columns=messages,messages_dlx,total_dead_letters_lost');
@@ -100,17 +100,17 @@ test('letters that have waited for an hour are named with both remedies, and a d
   await fill(channel, 'q', numbers(1));
   channel.reject(await take('q'), false);
   await eventually({ messages: 0, messages_dlx: 1, total_dead_letters_lost: 0 }, row);
-  assert.deepEqual(await outline(api), []);
+  assert.equal((await finding('q', 'dead-letters-held'))?.severity, 'note');
 
   context.mock.getter(Holds.prototype, 'waitedMs', () => 3_600_000);
   const [{ severity, sentence, advice } = assert.fail()] = await findingsOf(api, 'cluster');
   assert.deepEqual(
     [severity, sentence],
-    ['problem', "Dead letters have waited 1 hour for queue 'full' in vhost '/' (full)."],
+    ['problem', "Dead letters have waited 1 hour for queue 'full' in vhost '/' (too small)."],
   );
-  assert.match(advice, /when that queue takes messages again.*"dead-letter-strategy": "at-most-once"/);
+  assert.match(advice, /raise the length limit of that queue.*"dead-letter-strategy": "at-most-once"/);
   assert.equal((await scrape(node, '/metrics')).sum('warren_queue_dead_letters_wait_seconds'), 3600);
-  assert.equal((await api.ok('GET', '/api/preview/queues/%2F/q/delete?if-empty=true')).dropped_messages, 1);
+  assert.equal((await api.ok('GET', '/api/preview/queues/%2F/q?delete=true&if-empty=true')).dropped_messages, 1);
   assert.match(JSON.stringify(await preview(dropping, 'q&priority=1')), /includes those of the 1 waiting/);
 
   await setPolicy('q', dropping);

@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Route } from '../../node/broker/front-end/session.ts';
-import { SettleOutcome } from '../../node/broker/queue/queue.ts';
+import { declaredCount, SettleOutcome } from '../../node/broker/queue/queue.ts';
 import { message } from '../broker/support/messages.ts';
 import { binding } from '../cluster/builders.ts';
 import { deadPlan } from './broker-scenario.ts';
@@ -332,13 +332,11 @@ test('8,000 letters for 150 queues whose node restarts are read about once', asy
   assert.ok(reads <= 2 * 8000, `${reads} reads`);
 });
 
-/** Asks through a node that does not lead the source. */
-async function countsOf(life: Backlog): Promise<unknown> {
-  const { queue } = life.reader(life.others[0]!);
-  const replies: unknown[] = [];
-  queue.counts({ onQueueReply: (_queue, _token, reply) => void replies.push(reply) }, 1);
+/** Returns the count of a declaration through a node that does not lead the source. */
+async function declaredBy(life: Backlog): Promise<number> {
+  const { replies } = life.reader(life.others.find(({ isRunning }) => isRunning)!).count();
   await life.until(() => replies.length > 0);
-  return replies[0];
+  return replies[0]!.type === 'counts' ? declaredCount(replies[0]!.counts) : assert.fail(replies[0]!.type);
 }
 
 const FULL_DEAD = { ...QUORUM, name: 'dead', policy: { 'max-length': 0, overflow: 'reject-publish' } };
@@ -366,7 +364,7 @@ for (const [lack, plan, event] of [
     await events[event]!(life);
     await life.start();
     await life.world.live(1000);
-    assert.deepEqual(await countsOf(life), { type: 'counts', counts: { ready: 20, unsettled: 0, consumers: 0 } });
+    assert.equal(await declaredBy(life), 20);
     const { strandedLetters, deadLettersWaitedMs } = life.reader(life.leader).queue.status();
     assert.ok(strandedLetters === 20 && deadLettersWaitedMs! >= 7000, `${strandedLetters}, ${deadLettersWaitedMs} ms`);
     if (lack === 'a route') await life.declare(deadPlan(), life.nodes[1]!);
@@ -378,3 +376,15 @@ for (const [lack, plan, event] of [
     );
   });
 }
+
+test('a new leader neither counts the stranded letters that it has not read yet, nor drops a job for them', async () => {
+  const life = await Backlog.begin({ ...QUORUM, policy: { ...REJECTED_TO_DEAD, 'max-length': 200 } }, 1, 3, false);
+  const slow = (await life.read(life.leader, 1)).cancel(); // its job returns in front of the letters
+  await life.world.live(100);
+  life.publish(200, life.leader, 0, 2, 'jobs', 30_000);
+  (await rejectAll(life, 200)).close();
+  await life.fill(199);
+  life.leader.kill();
+  assert.deepEqual([slow.bodies, await declaredBy(life)], [['0'], 200]);
+  assert.equal((await life.read(life.leader, 1)).bodies[0], '0');
+});

@@ -81,6 +81,20 @@ export const LETTER_FAULTS: readonly PlantedFault[] = [
     by: KEPT,
   },
   {
+    name: 'a new leader finds its stranded letters before it counts or applies a limit',
+    file: 'node/broker/queue/contents/eviction.ts',
+    from: 'lanes[0]?.deadBelow ?? 0',
+    to: '0',
+    by: NODES,
+  },
+  {
+    name: 'stranded letters leave a disk before its alarm',
+    file: 'node/broker/alarms/peer-alarms.ts',
+    from: 'this.diskLimitBytes / 4',
+    to: '0',
+    by: STRANDED,
+  },
+  {
     name: 'a message that has waited for a deleted queue goes to the next one of its name',
     file: 'node/broker/publishing/publish-line.ts',
     from: 'nowMs + HEIR_WAIT_MS',

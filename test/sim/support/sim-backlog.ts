@@ -49,6 +49,10 @@ export class Reader extends FakeConsumer {
     return this.ask((queue, sink, token) => queue.cancel(this.holder, sink, token));
   }
 
+  count(): this {
+    return this.ask((queue, sink, token) => queue.counts(sink, token));
+  }
+
   purge(): this {
     return this.ask((queue, sink, token) => queue.purge(sink, token));
   }

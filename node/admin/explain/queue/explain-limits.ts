@@ -15,6 +15,8 @@ import { originOf, type QueueState } from './queue-state.ts';
 const FULL = 1;
 /** Dead letters that have waited for this long are a problem. The alert WarrenDeadLettersWait has the same time. */
 const OVERDUE_MS = 3_600_000;
+const DROP_REMEDY =
+  'If the letters are not needed, add "dead-letter-strategy": "at-most-once" to the policy of this queue, which drops them.';
 const OPERATOR_STEPS = [
   [TOO_SMALL, 'raise the length limit of that queue with set_policy'],
   [DELETED, 'declare that queue again'],
@@ -122,7 +124,7 @@ function heldDeadLetters({ numbers, settings, vhost, name }: QueueState): Findin
             `this queue keeps ${count(strandedLetters, 'dead letter')} beside its messages`,
             `low disk space drops them, and ${isLimited ? 'the length limit bounds' : 'memory bounds'} their number`,
           ],
-          'If they are not needed, add "dead-letter-strategy": "at-most-once" to the policy of this queue, which drops them.',
+          DROP_REMEDY,
         ];
   const advice = `${remedy} ${dropping}`;
   if (waitedMs >= OVERDUE_MS)
@@ -147,7 +149,12 @@ function deadLettering(queue: QueueState): (Finding | null)[] {
   const noRoute = (code: string, why: string, facts: readonly string[], advice: string): Finding => {
     if (isKept) return problem('dead-letters-stuck', `Dead letters stay in this queue: ${why}.`, facts, advice);
     if (strategy !== null || isFilter === true) return problem(code, `Dead letters are lost: ${why}.`, facts, advice);
-    return warning(code, `Dead letters wait in this queue while there is room: ${why}.`, facts, advice);
+    return warning(
+      code,
+      `Dead letters wait in this queue while there is room: ${why}.`,
+      facts,
+      `${advice} ${DROP_REMEDY}`,
+    );
   };
   if (!exists) {
     const why = `the dead-letter exchange '${exchange}' does not exist in vhost '${vhost}'`;

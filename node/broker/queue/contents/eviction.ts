@@ -46,6 +46,8 @@ export class Eviction {
   reservations: Reservations | null = null;
   /** Whether the size of the recovered messages is known. A limit of bytes applies only to an exact one. */
   private size: 'rough' | 'counting' | 'exact';
+  /** A recovered message below this position may be a dead letter that its lane still counts. 0 once all are found. */
+  private deadBelow: number;
   private isEnforcing = false;
   /** The size of the last message that was refused. */
   private refusedBytes = 0;
@@ -58,6 +60,7 @@ export class Eviction {
     const { nextPosition, lanes, countSurplus } = contents.log.recovered;
     this.size = countSurplus === undefined ? 'exact' : 'rough';
     this.freshFrom = nextPosition;
+    this.deadBelow = lanes[0]?.deadBelow ?? 0;
     this.hasDeadlines = lanes.length > 0;
   }
 
@@ -139,7 +142,20 @@ export class Eviction {
     return this.isOverLimitsWith(message.bodyBytes);
   }
 
+  /**
+   * True while a new leader reads its lanes for dead letters that may be stranded. Until then, the lanes count them as ready.
+   * So the limits do not apply, and questions for counts wait.
+   */
+  get isFindingLetters(): boolean {
+    if (this.deadBelow === 0 || this.contents.settings.deadLetterStrategy === 'at-least-once') return false;
+    const isUnread = ({ arrivals }: ReadyLane): boolean =>
+      arrivals.peekHead() === null && arrivals.gap.count > 0 && arrivals.gap.first < this.deadBelow;
+    if (!this.lanes.all().some(isUnread)) this.deadBelow = 0;
+    return this.deadBelow > 0;
+  }
+
   private isOverLimitsWith(bodyBytes: number): boolean {
+    if (this.isFindingLetters) return false;
     const count = this.usedCount + (this.reservations?.count ?? 0) + 1;
     return this.limits.isOver(count, this.usedBytes + (this.reservations?.bytes ?? 0) + bodyBytes);
   }
@@ -191,7 +207,7 @@ export class Eviction {
   }
 
   private isOverLimits(): boolean {
-    return this.limits.isOver(this.contents.waitingCount, this.contents.waitingBytes);
+    return this.limits.isOver(this.contents.waitingCount, this.contents.waitingBytes) && !this.isFindingLetters;
   }
 
   /** Applies drop-head after a publish: delivers, expires older messages, drops the excess, and expires again. */
