@@ -95,6 +95,8 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
    *   retired   the queue becomes replicated, and `successor` replaces this object. This state is final
    */
   private state: 'opening' | 'serving' | 'retired' = 'serving';
+  /** True while `waiters` has requests from `askAfterLetters`. */
+  private hasLetterQuestions = false;
   private readonly timers: QueueTimers;
   readonly waiters: Waiters;
   readonly released = new ReleasedMessages();
@@ -483,6 +485,10 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     this.waiters.serveGets();
     if (this.dispatch()) contents.eviction.offered();
     contents.endTurn();
+    if (this.hasLetterQuestions && !contents.eviction.isFindingLetters) {
+      this.hasLetterQuestions = false;
+      this.waiters.askAtEnd();
+    }
     this.browser?.step();
     const nowMs = this.context.clock.monotonicMs();
     if (this.boundPlanner !== null) this.timers.wakeAt(this.boundPlanner.plan(nowMs));
@@ -564,8 +570,22 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     return true;
   }
 
+  private get awaitsLetters(): boolean {
+    return this.contents.eviction.isFindingLetters && !this.waiters.isAnswering;
+  }
+
+  /** Like `askAgain`, for a request whose count must leave out the recovered dead letters. */
+  private askAfterLetters(sink: QueueReplySink, ask: () => void): true {
+    this.waiters.addAtEnd(sink, { ask, holder: null }, this.context.clock.monotonicMs());
+    this.hasLetterQuestions = true;
+    this.contents.lanes.allowFirstRead();
+    this.wake();
+    return true;
+  }
+
   counts(sink: QueueReplySink, token: number): void {
     if (this.isGone(sink, token)) return;
+    if (this.awaitsLetters && this.askAfterLetters(sink, () => this.counts(sink, token))) return;
     if (this.mustWait && this.askAgain(sink, token, () => this.counts(sink, token))) return;
     this.dispatcher.dispatchAndExpire();
     const deadLetters = this.contents.pendingDeadLetters.waitingCount;
@@ -606,6 +626,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
 
   remove(conditions: RemoveConditions, sink: QueueReplySink, token: number): void {
     if (this.isGone(sink, token)) return;
+    if (this.awaitsLetters && this.askAfterLetters(sink, () => this.remove(conditions, sink, token))) return;
     if (this.mustWait && this.askAgain(sink, token, () => this.remove(conditions, sink, token))) return;
     if (this.released.isRequeuing) this.returnSome(Number.POSITIVE_INFINITY);
     this.dispatcher.dispatchAndExpire();
