@@ -72,6 +72,13 @@ test('long names leave room for all columns of the list at 1280 pixels', async (
   assert.equal(await page.locator('.scroll').evaluate((frame) => frame.scrollWidth - frame.clientWidth), 0);
 });
 
+test('the row of a queue shows how many dead letters it has dropped', async (t) => {
+  await declare('circle', 2, { 'x-message-ttl': 0, 'x-dead-letter-exchange': '' });
+  t.after(() => api.ok('DELETE', '/api/queues/%2F/circle'));
+  await open('#/queues?name=circle');
+  await see(row('circle'), '2 letters dropped');
+});
+
 test('the list shows problems and totals, and purges and deletes several queues', async () => {
   await declare('list-a', 2);
   await declare('list-b', 4, { 'x-max-length': 4 }, nodes[1]);

@@ -6,7 +6,7 @@ import { messageRates } from '../../charts/specs.ts';
 import { figure, OPTIONAL, rate, summed } from '../../components/columns.tsx';
 import type { Column } from '../../components/table.tsx';
 import { Name, Pairs, Rate } from '../../components/text.tsx';
-import { formatBytes, formatDuration } from '../../format.ts';
+import { formatBytes, formatDuration, plural } from '../../format.ts';
 import { NodeLink } from '../nodes/nodes-table.tsx';
 import { flagsOf, formatShare, PolicyLink, QueueState, rateOf } from './labels.tsx';
 import type { Queue, RateName } from './types.ts';
@@ -45,15 +45,15 @@ export const queueColumns: readonly Column<Queue>[] = [
   {
     title: 'State',
     sort: 'condition',
-    fields: ['condition', 'state', 'held_by'],
-    cell: (queue) => <QueueState queue={queue} />,
+    fields: ['condition', 'state', 'held_by', 'total_dead_letters_lost'],
+    cell: stateCell,
   },
   summed('Ready', 'messages_ready'),
   summed('Unacked', 'messages_unacknowledged', { priority: 2 }),
   summed('Delayed', 'messages_delayed', { priority: 3 }),
   summed('Blocked', 'messages_blocked', OPTIONAL),
   summed('Letters waiting', 'messages_dlx', OPTIONAL),
-  summed('Letters dropped', 'total_dead_letters_lost', { priority: 3 }),
+  summed('Letters dropped', 'total_dead_letters_lost', OPTIONAL),
   summed('In memory', 'messages_ram', OPTIONAL),
   summed('Persistent', 'messages_persistent', OPTIONAL),
   summed('Total', 'messages', OPTIONAL),
@@ -76,6 +76,16 @@ export const queueColumns: readonly Column<Queue>[] = [
   queueRate('Redelivered', 'redeliver', OPTIONAL),
   queueRate('Acknowledged', 'ack', OPTIONAL),
 ];
+
+function stateCell(queue: Queue) {
+  const lost = queue.total_dead_letters_lost;
+  return (
+    <>
+      <QueueState queue={queue} />
+      {lost ? <div class="dim">{plural(lost, 'letter')} dropped</div> : null}
+    </>
+  );
+}
 
 function replicasText({ replicas }: Queue): string {
   if (replicas === undefined) return '–';
