@@ -241,3 +241,17 @@ test('letters that cannot have a route are not read again, whatever else is decl
     assert.deepEqual([source.counters.diskReads - diskReads, fateOf(source).waiting], [0, 500]);
   }
 });
+
+test('the disk of another node is short for a queue only while it has a replica in sync', async () => {
+  const shop = new Shop();
+  const source = await shop.source(USUAL);
+  const { peerAlarms } = shop.world.broker;
+  shop.setDisk(2);
+  const room = { bytes: 90_000_000, largeVhosts: [], largeQueues: [] };
+  peerAlarms.set({ nodeId: 'other', name: 'other', kind: 'disc' }, { memory: false, disk: false }, () => room);
+  const isShort = (...others: string[]): boolean => {
+    const replication = { inSync: [source.definition.leader, ...others] };
+    return peerAlarms.isDiskShort(Object.create(source, { definition: { value: { replication } } }));
+  };
+  assert.deepEqual([isShort(), isShort('other')], [false, true]);
+});
