@@ -7,6 +7,23 @@ export type TaskState = TaskReport['state'];
 /** For this long, an error or a dropped copy is reported as a current problem. */
 export const TASK_RECENT_MS = 5 * 60_000;
 
+/** The kind of the task that watches the queue of an ended link. */
+export const LEFT_QUEUE_KIND = 'link-queue';
+/** For this long, such a queue still gets messages. */
+export const LEFT_QUEUE_MS = 3_600_000;
+
+/** The `detail` of such a task. The optional fields are the result of its last check. */
+export type LeftQueueFacts = {
+  readonly id: string;
+  readonly link_kind: string;
+  readonly link_name: string;
+  readonly destination: Readonly<Record<string, string>>;
+  readonly messages?: number;
+  readonly is_consumed?: boolean;
+  /** Null once its bindings are removed. */
+  readonly bound_until_ms?: number | null;
+};
+
 export interface TaskQuery extends Partial<TaskName> {
   /** Leaves `gauges` empty. Reading one can cost requests to other nodes. */
   readonly skipsGauges?: boolean;

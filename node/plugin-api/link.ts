@@ -67,6 +67,13 @@ export interface Broker {
    * it. A cluster claims its queues if it has a default name, or has been renamed. Call it before each use. @throws BrokerError
    */
   ownQueue(queue: string): Promise<string>;
+  /**
+   * Binds a result of `ownQueue`, removes the bindings of earlier calls, and makes the cluster look after the queue. When
+   * the planner has had no task with that `TaskPlan.source` for an hour, the cluster removes the exchanges and bindings. It
+   * deletes the queue only when that is empty. Call it in each run, after declaring the queue. @throws BrokerError
+   * @param use null if the cluster must leave the queue alone
+   */
+  useOwnQueue(queue: string, use: OwnQueueUse | null): Promise<void>;
   /** Deletes a result of `ownQueue`, by default with its messages, and frees its name. @throws BrokerError */
   deleteOwnQueue(queue: string, options?: { readonly ifEmpty: boolean }): Promise<void>;
   /**
@@ -75,6 +82,14 @@ export interface Broker {
    */
   forward(options: Forwarding): Promise<Flow>;
   close(): void;
+}
+
+export interface OwnQueueUse {
+  readonly bindings: readonly { readonly exchange: string; readonly routingKey: string }[];
+  /** The exchanges that exist only to fill the queue. The task declares and binds them itself, after this call. */
+  readonly exchanges: readonly string[];
+  /** The `dest-` keys of a shovel that would deliver the messages. `explain` shows them, so they must have no secret. */
+  readonly destination: Readonly<Record<string, string>>;
 }
 
 export type AckMode = 'on-confirm' | 'on-publish' | 'no-ack';

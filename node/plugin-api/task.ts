@@ -26,8 +26,11 @@ export interface TaskPlan extends TaskName {
   run(task: Task): Promise<void> | void;
   /** Shown with the task, also while it does not run. It must not contain secrets. */
   readonly detail?: TaskDetail;
-  /** The queue that the task consumes. While the task does not run, the findings of that queue name it. */
-  readonly source?: TaskSource | undefined;
+  /**
+   * The queue that the task consumes. While the task does not run, the findings of that queue name it. Null means that the
+   * task has given up its queue: see `Broker.useOwnQueue`.
+   */
+  readonly source?: TaskSource | null | undefined;
   /** The result of `Definitions.keptClusterName`. It is stored before the first run, and must be a part of `config`. */
   readonly keptClusterName?: string | undefined;
   /** A fixed pause after a failed run. With Infinity, only `host.restartTask` starts the next run. */

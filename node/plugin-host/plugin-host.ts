@@ -139,7 +139,7 @@ export class PluginHost {
       policyKeys: (fields) => stops.add(this.exchangeTypes.addPolicyKeys(policyChecks(fields))),
       outboundProblem: (hostName) => this.outbound.hostProblem(hostName, true),
       task: (plan) => stops.add(this.tasks.add(plan)),
-      planTasks: (planner) => stops.add(this.tasks.planners.add(planner, (reason) => plugin.fail(reason))),
+      planTasks: (planner) => stops.add(this.tasks.planners.add(plugin.name, planner, (reason) => plugin.fail(reason))),
       listTasks: async (kind) => this.tasks.reports.list({ kind }),
       restartTask: async (task) => this.tasks.reports.restart(task),
       askTask: async (task, request) => this.tasks.reports.ask(task, { request }),

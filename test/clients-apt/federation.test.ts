@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, type TestContext, test } from 'node:test';
 import { bodies, publish } from '../clustered/support/local-cluster.ts';
+import { leftQueueTests, watchesOf } from '../plugins/federation/left-queues.ts';
 import { checkRing, NEWS, Site, startBroker } from '../plugins/federation/support.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
 import { freePort } from '../support/broker/ports.ts';
@@ -30,7 +31,8 @@ async function pair(context: TestContext, first: Name, second: Name): Promise<[S
 test('two clusters with the same default name each get all messages of rabbit', async (context) => {
   const up = await Site.open(context, brokers.rabbit, 'twins');
   const twins: Site[] = [];
-  for (const _ of [1, 2]) twins.push(await Site.open(context, await startBroker(context, 'rabbit@twin'), 'twins'));
+  const clusters = [await startBroker(context, 'rabbit@twin'), await startBroker(context, 'rabbit@twin')];
+  for (const cluster of clusters) twins.push(await Site.open(context, cluster, 'twins'));
   for (const twin of twins) {
     await twin.bind('q', '#');
     await twin.follow(up);
@@ -40,7 +42,12 @@ test('two clusters with the same default name each get all messages of rabbit', 
     await twin.expect('q', bodies(4));
     await twin.clearPolicy();
   }
+  for (const [i, cluster] of clusters.entries()) await cluster.anHourLater('twins', [], () => watchesOf(twins[i]!));
   await eventually([], () => up.leftovers());
+});
+
+test('the queue that a link leaves on rabbit', { concurrency: true }, async (suite) => {
+  await Promise.all(leftQueueTests(brokers.rabbit, brokers.warren).map(([title, run]) => suite.test(title, run)));
 });
 
 for (const type of ['stream', 'quorum', 'classic']) {
@@ -85,7 +92,7 @@ for (const [remote, runner] of [
     const name = encodeURIComponent(`federation: news -> ${runner} B`);
     assert.equal((await up.api.ok('GET', `/api/exchanges/${up.vhost}/${name}`)).type, 'x-federation-upstream');
     await down.clearPolicy();
-    await eventually([], () => up.leftovers());
+    await brokers.warren.anHourLater(down.vhost, [], () => up.leftovers());
   });
 
   test(`${runner} federates a queue of ${remote}`, async (context) => {

@@ -9,7 +9,7 @@ import type { CoreOperation } from './declaration.ts';
 import { queueOperations } from './queues.ts';
 import { dismissMessageLoss, growToCount, listReplicaMoves, transferLeadership } from './replicas.ts';
 import { streamOperations } from './streams.ts';
-import { listTasks, startLinks } from './tasks.ts';
+import { forgetLinkQueue, listTasks, startLinks } from './tasks.ts';
 import { vhostOperations } from './vhosts.ts';
 
 /** warrenctl calls it to learn the commands of plugins. */
@@ -38,6 +38,7 @@ export const coreOperations: readonly CoreOperation[] = [
   listOperations,
   listTasks,
   startLinks,
+  forgetLinkQueue,
 ];
 
 /**

@@ -1,12 +1,11 @@
 /** Explains a task of a plugin: why it does not run, whether it loses messages, and which queue waits for it. Pure. */
 import { capital, duration } from '../../base/words.ts';
-import { shownState, TASK_RECENT_MS, type TaskStatus } from '../task-operations.ts';
+import { LEFT_QUEUE_KIND, shownState, TASK_RECENT_MS, type TaskStatus } from '../task-operations.ts';
+import { explainLeftQueue, WITH_HOST } from './explain-left-queue.ts';
 import { type Finding, note, problem, warning } from './finding.ts';
 
 /** The longest reason in a sentence. The evidence has the whole text. */
 const REASON_LENGTH_MAX = 200;
-/** A URI without a host stands for this cluster. */
-const WITH_HOST = /^amqps?:\/\/[^/]/;
 
 /** The kind of such a task is the exchange type. Other tasks cannot have that prefix. */
 export function isOfExchange({ kind }: TaskStatus): boolean {
@@ -14,6 +13,7 @@ export function isOfExchange({ kind }: TaskStatus): boolean {
 }
 
 export function explainTask(task: TaskStatus, wallMs: number): Finding[] {
+  if (task.kind === LEFT_QUEUE_KIND) return [explainLeftQueue(task, wallMs)];
   const subject = capital(nameOf(task));
   const state = explainState(subject, task, Math.max(0, wallMs - (task.lastErrorAtMs ?? 0)));
   if (!task.isDropping) return [state];
@@ -36,8 +36,13 @@ export function blameTask(
   wallMs: number,
 ): Finding {
   if (!blamesConsumer(finding)) return finding;
-  const task = tasks.find((each) => {
-    if (each.source?.vhost !== queue.vhost || each.source.queue !== queue.name) return false;
+  const named = tasks.filter(({ source }) => source?.vhost === queue.vhost && source.queue === queue.name);
+  if (named.some(({ kind, source }) => kind === LEFT_QUEUE_KIND && !WITH_HOST.test(source?.uri ?? ''))) {
+    const advice = 'Restore the link. Otherwise, explain cluster has the commands that move or delete the messages.';
+    return { ...finding, sentence: `${finding.sentence} Its link has ended.`, advice, fixes: [] };
+  }
+  const task = named.find((each) => {
+    if (each.kind === LEFT_QUEUE_KIND) return false;
     return finding.code === 'prefetch' ? shownState(each) === 'blocked' : shownState(each) !== 'running';
   });
   if (task === undefined) return finding;

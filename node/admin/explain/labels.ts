@@ -82,6 +82,7 @@ const LABELS: Readonly<Record<Severity, Readonly<Record<string, string>>>> = {
     'features-disabled': 'Upgrade open',
     'group-blocked': 'Slow',
     'large-unread': 'Slow',
+    'left-queue': 'No link',
     'no-credit': 'No credit',
     'no-dead-letters': 'No dead letters',
     'no-effect': 'No effect',

@@ -25,6 +25,8 @@ import {
   hasHiddenCredentials,
   isReadByBroker,
   LIMITS,
+  LINK_QUEUE,
+  LINK_STATE,
   OPERATOR_POLICY,
   type Parameter,
   type ParameterKey,
@@ -158,6 +160,13 @@ export class ParameterOperations {
       started.push({ vhost: own, component, name });
     }
     return started;
+  }
+
+  /** Ends the checks of the queue that a link has left. @throws AdminRefusal no-parameter */
+  async forgetLinkQueue(id: string): Promise<void> {
+    const key = { component: LINK_STATE, vhost: '', name: LINK_QUEUE + id };
+    const reply = await propose(this.metadata, { type: 'delete-parameter', ...key });
+    if (reply.type === 'not-found') throw new AdminRefusal('no-parameter', `no queue of a link has the id '${id}'`);
   }
 
   listGlobal(): readonly GlobalParameter[] {

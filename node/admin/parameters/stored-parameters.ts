@@ -25,6 +25,8 @@ export const OPERATOR_POLICY = 'operator_policy';
 export const VHOST_LIMITS = 'vhost-limits';
 /** Its parameters are written by links, and are not listed. */
 export const LINK_STATE = 'link-state';
+/** Begins the names of the parameters of `LINK_STATE` that describe the queues of links. */
+export const LINK_QUEUE = 'queue ';
 /** Name of the only parameter of the component `vhost-limits`. */
 export const LIMITS = 'limits';
 

@@ -4,7 +4,7 @@ import { rowKey } from '../../../cluster/metadata/definitions.ts';
 import { hasFeature } from '../../../cluster/metadata/features.ts';
 import { PolicyMatcher } from '../../../cluster/metadata/policy-match.ts';
 import { isObject } from '../../../proto/base/text/json.ts';
-import { count } from '../../base/words.ts';
+import { count, duration } from '../../base/words.ts';
 import { type ActingUser, isAdministrator } from '../actor.ts';
 import {
   dependentsOfResource,
@@ -21,9 +21,9 @@ import { queuesEndingWith } from '../objects/ended-clients.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
 import type { Destruction } from '../objects/queue-operations.ts';
 import type { ParameterKey } from '../parameters/stored-parameters.ts';
-import type { TaskOperations, TaskStatus } from '../task-operations.ts';
+import { LEFT_QUEUE_MS, type TaskOperations, type TaskStatus } from '../task-operations.ts';
 import { policiesIn } from '../vhosts/policies-in.ts';
-import { type Comparison, droppedFrom, NAMES_MAX, named, note, type Outcome, problem, warning } from './outcome.ts';
+import { type Comparison, NAMES_MAX, named, note, type Outcome, problem, warning } from './outcome.ts';
 import type { Effect } from './preview.ts';
 
 const UPSTREAM = 'federation-upstream';
@@ -90,15 +90,14 @@ export async function vhostLoss(vhost: string, context: DeletionContext): Promis
   const policies = [...before.rows('policies'), ...before.rows('operatorPolicies')].filter(isOwn);
   const elsewhere = (await tasks.list({ vhost, skipsGauges: true })).filter((task) => localVhostOf(task) !== vhost);
   const waiting = await waitingFor(elsewhere, context);
-  const outcome = outcomeOf(`${messages} and ${count(before.queueCount(vhost), 'queue')} will be lost.`, [
+  return outcomeOf(`${messages} and ${count(before.queueCount(vhost), 'queue')} will be lost.`, [
     stored > 0 && problem('stored', `This includes ${count(stored, 'message')} that exchanges store or delay.`),
-    ...waiting.effects,
+    ...waiting,
     ...Array.from(links, ([kind, all]) => warning('links', `Deletes ${named(all, kind)}.`)),
     policies.length > 0 && warning('policies', `Deletes ${named(policies, 'policy', 'policies')}.`),
     ...listed(dependentsOfVhost(before, vhost)),
     note('contents', 'Its exchanges, bindings and permissions will be deleted, and its connections closed.'),
   ]);
-  return { ...outcome, dropped_messages: loss.count + waiting.lost };
 }
 
 export async function userLoss(user: string, { before, survey, user: caller }: DeletionContext): Promise<Outcome> {
@@ -127,11 +126,11 @@ export async function parameterLoss(key: ParameterKey, context: DeletionContext)
   const isUpstream = component === UPSTREAM;
   const all = await context.tasks.list({ kind: isUpstream ? 'federation' : component, vhost, skipsGauges: true });
   const links = all.filter((task) => (isUpstream ? task.detail?.['upstream'] : task.name) === name);
-  const { effects, lost } = await waitingFor(links, context);
+  const effects = await waitingFor(links, context);
   const policies = isUpstream ? policiesOfUpstream(context.before, vhost, name) : [];
   const users = policies.length > 0 && warning('policies', `It is used by ${named(policies, 'policy', 'policies')}.`);
   const summary = links.length === 0 ? 'No link stops.' : `Stops ${named(links, 'link')}.`;
-  return { summary, effects: [...effects, users], dropped_messages: lost };
+  return { summary, effects: [...effects, users] };
 }
 
 /**
@@ -150,12 +149,12 @@ export async function withEndedLinks(
   for (const vhost of new Set(vhosts).intersection(new Set(upstreams.map((it) => it.vhost))))
     links.push(...(await endedLinks(vhost, deletion && endingExchanges(before, deletion), context)));
   if (links.length === 0) return outcome;
-  const { effects, lost } = await waitingFor(links, context);
-  const { objects = [], dropped_messages: dropped = droppedFrom(objects) } = outcome;
+  const effects = await waitingFor(links, context);
+  const { objects = [] } = outcome;
   const stops = `Stops ${count(links.length, 'exchange link')}.`;
   const hasChanges = deletion !== null || objects.some(({ changes }) => changes.length > 0);
   const summary = hasChanges ? `${outcome.summary} ${stops}` : stops;
-  return { ...outcome, summary, effects: [...outcome.effects, ...effects], dropped_messages: dropped + lost };
+  return { ...outcome, summary, effects: [...outcome.effects, ...effects] };
 }
 
 /** @param deleted the exchanges that a deletion ends. Without it, the policies and parameters of `after` decide */
@@ -178,7 +177,7 @@ async function endedLinks(vhost: string, deleted: ReadonlySet<string> | null, { 
   return (await tasks.list({ kind: 'federation', vhost, skipsGauges: true })).filter(isEnded);
 }
 
-/** Describes the messages that wait for links. A link from an exchange has its own queue, which is deleted with it. */
+/** Describes the messages that wait for links. A link from an exchange has its own queue, which outlives it. */
 async function waitingFor(links: readonly TaskStatus[], { before, survey, user }: DeletionContext) {
   const queueOf = (link: TaskStatus) => {
     const vhost = localVhostOf(link);
@@ -189,7 +188,6 @@ async function waitingFor(links: readonly TaskStatus[], { before, survey, user }
   const rows = await survey.queues(queues, ['messages']);
   const counts = new Map<number | undefined, unknown>(queues.map(({ id }, i) => [id, rows[i]!['messages']]));
   const maySeeLinks = isAdministrator(user) || user!.tags.includes('policymaker');
-  let lost = 0;
   const effects = links.flatMap((link) => {
     const { source, vhost, detail = {} } = link;
     const messages = counts.get(queueOf(link)?.id);
@@ -201,10 +199,12 @@ async function waitingFor(links: readonly TaskStatus[], { before, survey, user }
     const isKept = isObject(upstream) && upstream['resource-cleanup-mode'] === 'never';
     const isOwnQueue = detail['src_exchange'] !== undefined || detail['type'] === 'exchange';
     if (isKept || !isOwnQueue) return note('waiting', `${subject} will stay there.`);
-    lost += Number(messages ?? 0);
-    return problem(typeof messages === 'number' ? 'waiting' : 'unknown', `${subject} will be lost.`);
+    return warning(
+      'waiting',
+      `${subject} will stay there. That queue gets new messages for ${duration(LEFT_QUEUE_MS)}.`,
+    );
   });
-  return { effects: shortened(effects), lost };
+  return shortened(effects);
 }
 
 /** Returns the virtual host of a link's source, if its URI has no host. */

@@ -10,7 +10,7 @@ import { typedTable } from './changes.ts';
 import { BrokerError, type LinkChannel } from './channel.ts';
 import type { LinkConnection } from './connection.ts';
 import { Flow } from './flow.ts';
-import { ownQueue } from './own-queues.ts';
+import { ownQueue, useOwnQueue } from './own-queues.ts';
 
 const METHODS = /^(queue\.(declare|bind|unbind|purge|delete)|exchange\.(declare|bind|unbind|delete))$/;
 const HEALTHY_MS = 10_000;
@@ -22,6 +22,7 @@ export class LinkedBroker implements api.Broker {
   readonly clusterName: string;
   readonly clusterId: string | null;
   connection: LinkConnection;
+  private readonly options: api.BrokerOptions;
   private readonly reopen: () => Promise<LinkedBroker>;
   /** Pending while the connection is being replaced. */
   private reconnected: Promise<void> = Promise.resolve();
@@ -30,8 +31,14 @@ export class LinkedBroker implements api.Broker {
   private channel: LinkChannel | null = null;
   private calls: Promise<unknown> = Promise.resolve();
 
-  constructor(connection: LinkConnection, vhost: string, reopen: () => Promise<LinkedBroker>) {
+  constructor(
+    connection: LinkConnection,
+    vhost: string,
+    options: api.BrokerOptions,
+    reopen: () => Promise<LinkedBroker>,
+  ) {
     this.connection = connection;
+    this.options = options;
     this.reopen = reopen;
     this.uri = connection.uri;
     this.vhost = vhost;
@@ -65,6 +72,11 @@ export class LinkedBroker implements api.Broker {
   async ownQueue(queue: string): Promise<string> {
     const { run, isLocal } = this.connection;
     return isLocal ? queue : run.whileRunning(ownQueue(run, this, queue));
+  }
+
+  useOwnQueue(queue: string, use: api.OwnQueueUse | null): Promise<void> {
+    const { run } = this.connection;
+    return run.whileRunning(useOwnQueue(run, this, this.options, queue, use));
   }
 
   async deleteOwnQueue(queue: string, { ifEmpty } = { ifEmpty: false }): Promise<void> {

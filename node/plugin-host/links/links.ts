@@ -101,7 +101,7 @@ export class Links {
     }
     if (connection.error !== null) throw connection.error; // it has ended directly after the login
     if (options.isExpendable !== true) connection.onLost = run.fail;
-    return new LinkedBroker(connection, vhost, () => this.open(run, options));
+    return new LinkedBroker(connection, vhost, options, () => this.open(run, options));
   }
 
   private async logIn(run: TaskRun, { user, backend }: api.BrokerOptions): Promise<AcceptedLogin> {

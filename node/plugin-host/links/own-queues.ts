@@ -1,19 +1,28 @@
 /**
- * Keeps two clusters from sharing a queue on a third broker, where each would get half. They can have the same default
+ * Names and records the queue that a link has on its source.
+ *
+ * Two clusters must not share a queue on a third broker, where each would get half. They can have the same default
  * name, or one has the former name of the other.
  *
  * The first cluster claims the usual queue name, and keeps its backlog. Other clusters append their id to the name. A claim
  * is an internal exchange with the name of the queue. Its alternate exchange, which never exists, names the owner: that is
  * the one argument that every broker compares when an exchange is declared again.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { CLUSTER_KEY } from '../../../cluster/metadata/keys.ts';
 import type * as api from '../../plugin-api/index.ts';
+import { type LinkQueue, linkQueueId, linkQueueState, watchOf } from '../link-queues.ts';
 import { LinkState } from '../link-state.ts';
+import { taskKey } from '../tasks/task-owner.ts';
 import type { TaskRun } from '../tasks/task-run.ts';
+import { parseUri } from './uri.ts';
 
 const ID_CHARACTERS = 8;
 /** Leaves room for the id, and for a suffix of the plugin, in the 255 bytes of a name. */
 const NAME_BYTES_MAX = 240;
+/** A link waits for the end of the task that has watched its queue: this many times, for this long. */
+const WAITS_MAX = 100;
+const WAIT_MS = 50;
 
 /** See `Broker.ownQueue`. */
 export async function ownQueue(run: TaskRun, broker: api.Broker, queue: string): Promise<string> {
@@ -45,4 +54,42 @@ export async function ownQueue(run: TaskRun, broker: api.Broker, queue: string):
   await declare(other, false);
   run.warn(`another cluster has the queue '${queue}' at ${broker.uri}, so this link uses '${other}'`);
   return other;
+}
+
+/** See `Broker.useOwnQueue`. */
+export async function useOwnQueue(
+  run: TaskRun,
+  broker: api.Broker,
+  login: api.BrokerOptions,
+  queue: string,
+  use: api.OwnQueueUse | null,
+): Promise<void> {
+  const { kind, vhost, name, plugin } = run;
+  if (plugin === null) throw new Error('useOwnQueue: expected a task of a planner');
+  const { metadata } = run.context;
+  const source = { uri: parseUri(login.uris[0]!).shown, vhost: broker.vhost, queue };
+  const id = linkQueueId(run, broker.clusterId ?? source.uri, broker.vhost, queue);
+  const state = linkQueueState(metadata, id);
+  if (use === null) return state.value === null ? undefined : state.delete();
+
+  const keptClusterName = LinkState.keptNameOf(metadata, run).value;
+  const record: LinkQueue = { ...use, id, plugin, link: { kind, vhost, name }, keptClusterName, source, login };
+  const store = async (value: LinkQueue): Promise<void> => {
+    if (JSON.stringify(value) !== JSON.stringify(state.value)) await run.whileRunning(state.store(value));
+  };
+  const outdated = state.value?.bindings.filter((old) => !use.bindings.some((it) => isDeepStrictEqual(it, old))) ?? [];
+  await store({ ...record, bindings: [...use.bindings, ...outdated] });
+  // That task could otherwise remove the new bindings.
+  const watch = taskKey(watchOf(record));
+  for (let i = 0; i < WAITS_MAX && metadata.view.get('tasks', watch) !== null; i++) {
+    await new Promise<void>((resolve) => run.after(WAIT_MS, resolve));
+  }
+  for (const binding of use.bindings) await broker.call('queue.bind', { queue, ...binding });
+  for (const binding of outdated) {
+    await broker.call('queue.unbind', { queue, ...binding }).catch((error: api.BrokerError) => {
+      if (error.code !== 403) throw error;
+      run.warn(`the queue '${queue}' may still be bound to '${binding.exchange}': ${error.message}`);
+    });
+  }
+  await store(record);
 }

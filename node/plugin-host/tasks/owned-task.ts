@@ -23,6 +23,8 @@ const ERROR_CHARACTERS_MAX = 1000;
 export type Plan = Omit<api.TaskPlan, 'run'> & {
   /** True if its planner has dropped the task, and not only stopped. */
   isDeleted?: boolean;
+  /** The plugin whose planner has returned the task. */
+  readonly plugin?: string | undefined;
 } & (
     | { readonly exchange: null; run(task: api.Task): unknown }
     | { readonly exchange: Exchange; run(task: api.ExchangeTask): unknown }
@@ -145,7 +147,7 @@ export class OwnedTask implements RunOwner {
     if (plan.cleanUp === undefined) return;
     const { source } = plan;
     const { broker, log } = this.context;
-    const place = source === undefined ? '' : `; check the queue '${source.queue}' at ${source.uri ?? 'this cluster'}`;
+    const place = source ? `; check the queue '${source.queue}' at ${source.uri ?? 'this cluster'}` : '';
     const onProblem = (problem: unknown, isFailure: boolean): void => {
       const text = isFailure
         ? `has left something behind: ${shortText(problem)}${place}`

@@ -1,4 +1,7 @@
-/** Calls the planners of plugins when the definitions change, and keeps the planned tasks equal to their results. */
+/**
+ * Calls the planners of plugins when the definitions change, and keeps the planned tasks equal to their results. It adds a
+ * task for each queue that an ended link has left.
+ */
 import type {
   Change,
   ExchangeDefinition,
@@ -12,15 +15,18 @@ import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { compilePattern } from '../../../proto/base/patterns/pattern.ts';
 import type { NodeParts } from '../../admin/node-parts.ts';
 import type { ParameterCheck } from '../../admin/parameters/parameter-operations.ts';
-import { LINK_STATE } from '../../admin/parameters/stored-parameters.ts';
+import { LINK_QUEUE, LINK_STATE } from '../../admin/parameters/stored-parameters.ts';
+import type { LeftQueueFacts } from '../../admin/task-operations.ts';
 import { Slices } from '../../base/slices.ts';
 import type { Stop } from '../../base/stops.ts';
 import { publicExchange } from '../../broker/exchange/plugin-type.ts';
 import type * as api from '../../plugin-api/index.ts';
+import { type LinkQueue, leftQueues, linkQueueState, linkQueuesIn, watchOf } from '../link-queues.ts';
 import { KEPT_NAME, LinkState } from '../link-state.ts';
 import { parseUri } from '../links/uri.ts';
 import { thrownText } from '../plugin-run.ts';
 import { taskKey } from './task-owner.ts';
+import type { TaskRun } from './task-run.ts';
 
 /** Collects changes, because each call of a planner reads all its definitions. */
 const DELAY_MS = 100;
@@ -37,6 +43,7 @@ interface Planned {
 }
 
 interface Planner {
+  readonly plugin: string;
   readonly plan: api.TaskPlanner;
   readonly onFault: (reason: string) => void;
   /** By the key of the task. */
@@ -46,8 +53,10 @@ interface Planner {
 export class Planners {
   /** The components of parameters that plugins have added. */
   readonly components = new Map<string, ParameterCheck>();
-  private readonly addTask: (plan: api.TaskPlan) => (isDeleted?: boolean) => void;
+  private readonly addTask: (plan: api.TaskPlan, plugin?: string) => (isDeleted?: boolean) => void;
   private readonly planners = new Set<Planner>();
+  /** The tasks of left queues, by their keys. */
+  private readonly watches = new Map<string, Planned>();
   private node: NodeParts | null = null;
   private timer: NodeJS.Timeout | null = null;
   /** True if a policy has a key that a planner has asked for. */
@@ -58,8 +67,8 @@ export class Planners {
     this.addTask = addTask;
   }
 
-  add(plan: api.TaskPlanner, onFault: Planner['onFault']): Stop {
-    const planner = { plan, onFault, tasks: new Map() };
+  add(plugin: string, plan: api.TaskPlanner, onFault: Planner['onFault']): Stop {
+    const planner = { plugin, plan, onFault, tasks: new Map() };
     this.planners.add(planner);
     this.schedule();
     return () => {
@@ -83,7 +92,7 @@ export class Planners {
       if (table === 'policies' || table === 'operatorPolicies') this.hasNewPolicies = true;
       if (table === 'vhosts' && after === null) this.removeTasksOf(before!.name);
       const row = table === 'parameters' ? (after ?? before) : null;
-      if (row?.component === LINK_STATE && !row.name.startsWith(KEPT_NAME)) continue;
+      if (row?.component === LINK_STATE && ![KEPT_NAME, LINK_QUEUE].some((it) => row.name.startsWith(it))) continue;
       const isObject = table === 'exchanges' || (table === 'queues' && before?.id !== after?.id);
       if (isObject ? this.dependsOnObjects : ['parameters', 'policies', 'cluster'].includes(table)) this.schedule();
     }
@@ -128,35 +137,47 @@ export class Planners {
     this.timer = null;
     if (this.node === null) return;
     this.dependsOnObjects = false;
-    const definitions = this.definitionsOf(this.node);
+    const { metadata } = this.node;
+    const queues = linkQueuesIn(metadata.view);
+    const definitions = this.definitionsOf(this.node, queues);
+    const byPlugin = new Map<string, readonly api.TaskPlan[]>();
     for (const planner of this.planners) {
       try {
-        this.follow(planner, new Map(planner.plan(definitions).map((plan) => [taskKey(plan), plan])));
+        const { plugin, tasks } = planner;
+        const plans = planner.plan(definitions);
+        this.follow(tasks, plans, plugin);
+        byPlugin.set(plugin, plans.concat(byPlugin.get(plugin) ?? []));
       } catch (fault) {
         planner.onFault(`planTasks: ${thrownText(fault)}`);
       }
     }
+    const watches = leftQueues(queues, byPlugin).map((queue) => watchPlanOf(metadata, queue));
+    this.follow(this.watches, watches);
   }
 
-  private follow({ tasks }: Planner, plans: ReadonlyMap<string, api.TaskPlan>): void {
+  private follow(tasks: Planner['tasks'], list: readonly api.TaskPlan[], plugin?: string): void {
+    const plans = new Map(list.map((plan) => [taskKey(plan), plan]));
     for (const [key, { remove }] of tasks) if (!plans.has(key) && tasks.delete(key)) remove(true);
     for (const [key, plan] of plans) {
       if (tasks.get(key)?.plan === plan) continue;
       const config = JSON.stringify(plan.config ?? null);
       if (tasks.get(key)?.config === config) continue;
       tasks.get(key)?.remove();
-      tasks.set(key, { plan, config, remove: this.addTask(plan) });
+      tasks.set(key, { plan, config, remove: this.addTask(plan, plugin) });
     }
   }
 
-  private definitionsOf(node: NodeParts): api.Definitions {
+  private definitionsOf(node: NodeParts, queues: readonly LinkQueue[]): api.Definitions {
     const { view } = node.metadata;
     // A planner may ask the same for each of its objects.
     const verdicts = new Map<string, boolean>();
     const clusterName = view.get('cluster', CLUSTER_KEY)?.name ?? '';
+    // A link that returns has lost its kept name, but its queue has not.
+    const queueNames = new Map(queues.map(({ link, keptClusterName }) => [taskKey(link), keptClusterName]));
     return {
       clusterName,
-      keptClusterName: (task) => LinkState.keptNameOf(node.metadata, task).value ?? clusterName,
+      keptClusterName: (task) =>
+        LinkState.keptNameOf(node.metadata, task).value ?? queueNames.get(taskKey(task)) ?? clusterName,
       clusterId: view.get('cluster', CLUSTER_KEY)?.clusterId ?? '',
       parameters: (component) =>
         [...view.rows('parameters')].filter((row) => row.component === component).map(publicParameter),
@@ -198,6 +219,23 @@ export class Planners {
     }
     return objects;
   }
+}
+
+function watchPlanOf(metadata: NodeParts['metadata'], queue: LinkQueue): api.TaskPlan {
+  const { id, link, source, destination } = queue;
+  const state = linkQueueState(metadata, id);
+  return {
+    ...watchOf(queue),
+    source,
+    detail: { id, link_kind: link.kind, link_name: link.name, destination } satisfies LeftQueueFacts,
+    run: async (task) => (await import('../links/left-queue.ts')).watchLeftQueue(task as TaskRun, id),
+    // The link has returned. Even if it cannot connect, its next end begins a new hour.
+    cleanUp: async () => {
+      if (state.value?.idle === undefined) return;
+      const { idle: _, ...used } = state.value;
+      await state.store(used);
+    },
+  };
 }
 
 function publicParameter({ user, isHeld, ...row }: ParameterDefinition): api.Parameter {

@@ -158,7 +158,7 @@ export class TaskReports implements TaskOperations {
       node,
       changedAtMs: task?.changedAtMs,
       detail: { ...this.tasks.plans.get(key)?.detail, ...task?.run?.detail },
-      source: this.tasks.plans.get(key)?.source,
+      source: this.tasks.plans.get(key)?.source ?? undefined,
       lastError: error?.text ?? null,
       lastErrorAtMs: error?.atMs ?? null,
       counters,

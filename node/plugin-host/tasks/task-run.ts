@@ -34,10 +34,14 @@ export interface RunOwner {
   onProblem(problem: unknown, isFailure: boolean): void;
 }
 
+type PlannedName = api.TaskName & { readonly plugin?: string | undefined };
+
 export class TaskRun implements api.Task {
   readonly kind: string;
   readonly vhost: string;
   readonly name: string;
+  /** Null unless a planner has returned the task. */
+  readonly plugin: string | null;
   readonly context: TaskContext;
   readonly gauges = new Map<string, () => Promise<number> | number>();
   answer: ((request: api.Json) => Promise<api.Json> | api.Json) | null = null;
@@ -52,11 +56,12 @@ export class TaskRun implements api.Task {
   hasOutage = false;
   detail: api.TaskDetail = {};
 
-  constructor(context: TaskContext, { kind, vhost, name }: api.TaskName, owner: RunOwner) {
+  constructor(context: TaskContext, { kind, vhost, name, plugin }: PlannedName, owner: RunOwner) {
     this.context = context;
     this.kind = kind;
     this.vhost = vhost;
     this.name = name;
+    this.plugin = plugin ?? null;
     this.owner = owner;
     setMaxListeners(0, this.signal);
   }

@@ -15,13 +15,13 @@ import { TaskReports } from './task-reports.ts';
 const KIND = /^(?!x-)[a-z][a-z0-9_-]{0,63}$/;
 
 export class Tasks {
-  readonly planners = new Planners((plan) => this.add(plan));
+  readonly planners = new Planners((plan, plugin) => this.add(plan, plugin));
   private readonly plans = new Map<string, Plan>();
   private owner: TaskOwner | null = null;
   private startedReports: TaskReports | null = null;
 
   /** Returns a function that removes the task. @throws Error if it is invalid, or exists */
-  add(plan: TaskPlan): (isDeleted?: boolean) => void {
+  add(plan: TaskPlan, plugin?: string): (isDeleted?: boolean) => void {
     const { kind, vhost, name } = plan;
     if (
       [kind, vhost, name].some((text) => typeof text !== 'string') ||
@@ -32,7 +32,7 @@ export class Tasks {
     }
     const key = taskKey(plan);
     if (this.plans.has(key)) throw new Error(`${taskText(plan)} exists already`);
-    const own: Plan = { ...plan, kind, vhost, name, exchange: null, run: (task) => plan.run(task) };
+    const own: Plan = { ...plan, kind, vhost, name, plugin, exchange: null, run: (task) => plan.run(task) };
     this.plans.set(key, own);
     this.owner?.wake();
     return (isDeleted = false) => {

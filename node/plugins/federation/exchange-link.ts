@@ -38,6 +38,10 @@ export async function runExchangeLink(task: api.Task, link: NamedLink): Promise<
     task.warn(`the upstream has this cluster's name '${clusterName}', so messages from further brokers are dropped`);
   }
   await declareQueue(task, from, link, queue);
+  const exchanges = SUFFIXES.map((suffix) => `${queue} ${suffix}`);
+  const destination = { 'dest-uri': `amqp:///${encodeURIComponent(task.vhost)}`, 'dest-exchange': object.name };
+  const isLeftAlone = upstream['resource-cleanup-mode'] === 'never';
+  await from.useOwnQueue(queue, isLeftAlone ? null : { bindings: [], exchanges, destination });
   await from.ensure('exchange.declare', declarationOf(link));
   const exchange = await followBindings(task, link, from, queue);
 
@@ -79,14 +83,6 @@ async function followBindings(task: api.Task, link: Link, from: api.Broker, queu
     await bind(bindings);
   });
   return exchange;
-}
-
-/** Deletes the objects on the upstream, with their messages. */
-export async function removeExchangeLink(task: api.Task, link: NamedLink): Promise<void> {
-  const from = await openUpstream(task, link);
-  const queue = await queueOf(link, from);
-  for (const suffix of SUFFIXES) await from.call('exchange.delete', { exchange: `${queue} ${suffix}` });
-  await from.deleteOwnQueue(queue);
 }
 
 function downstreamOf(link: Link): api.Fields {

@@ -37,14 +37,16 @@ function planOf(definitions: Definitions, found: Link | BrokenLink): TaskPlan {
   const common = { kind: KIND, vhost, name, detail, ...(type === 'exchange' && { keptClusterName }) };
   // The arguments of the object are not JSON, and cannot change.
   const config = { ...link, object: { ...object, arguments: null } };
-  if ('problem' in link) return { ...common, config, run: (task) => task.setOutage(link.problem) };
-  const { uri, 'reconnect-delay': seconds, 'resource-cleanup-mode': cleanUpMode } = link.upstream;
+  if ('problem' in link) {
+    const source = link.isUpstreamMissing ? null : undefined;
+    return { ...common, config, source, run: (task) => task.setOutage(link.problem) };
+  }
+  const { uri, 'reconnect-delay': seconds } = link.upstream;
   const { shown, vhost: named } = definitions.uri([uri].flat()[0]!);
   const source = { uri: shown, vhost: named ?? vhost, queue: upstreamQueueOf(link, named ?? vhost) };
-  const place = `queue for '${keptClusterName}' at ${shown}`;
   return {
     ...common,
-    config: { ...config, place },
+    config,
     detail: { ...detail, uri: shown },
     // A federated queue is not its own source: the queue with its name is on another broker.
     source: source.vhost === vhost && source.queue === object.name ? undefined : source,
@@ -54,16 +56,6 @@ function planOf(definitions: Definitions, found: Link | BrokenLink): TaskPlan {
       type === 'queue'
         ? (await import('./queue-link.ts')).runQueueLink(task, link)
         : (await import('./exchange-link.ts')).runExchangeLink(task, link),
-    cleanUp: async (task, next) => {
-      const later = next as (Partial<BrokenLink> & { readonly place?: string }) | null; // a `config` of this function
-      if (type === 'queue' || cleanUpMode === 'never') return;
-      if (later === null || later.isUpstreamMissing) {
-        await (await import('./exchange-link.ts')).removeExchangeLink(task, link);
-      } else if ((later.place ?? place) !== place) {
-        // The new URI may lead to the same broker, so nothing is deleted.
-        throw new Error(`check whether the ${place} is still in use, and delete it otherwise`);
-      }
-    },
   };
 }
 

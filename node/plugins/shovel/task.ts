@@ -2,6 +2,7 @@
 import type * as api from '../../plugin-api/index.ts';
 import type { Shovel, Side } from './definition.ts';
 
+const QUEUE_PREFIX = 'shovel: ';
 const NAME_BYTES_MAX = 255;
 /** Pause between two checks whether a former queue still has a consumer. */
 const CHECK_MS = 100;
@@ -32,7 +33,7 @@ export class ShovelTask {
   }
 
   async run(task: api.Task): Promise<void> {
-    const { source, deleteAfter, ackMode, consumerArguments } = this.config;
+    const { source, deleteAfter, ackMode, consumerArguments, type } = this.config;
     // The destination comes first, so that its faults cause no redeliveries.
     const forward = await this.openDestination(task);
     const from = await this.open(task, source);
@@ -51,29 +52,33 @@ export class ShovelTask {
         if (this.remaining !== null) this.remaining -= count;
       },
     });
-    flow.ended.then(this.onFinished).catch((fault: unknown) => task.fail(fault));
+    const finish = async (): Promise<void> => {
+      // The definition has said how many messages are wanted. If the deletion fails, the cluster looks after the queue.
+      const isOwn = type === 'dynamic' && source.exchange !== undefined && queue.startsWith(QUEUE_PREFIX);
+      if (isOwn) await from.deleteOwnQueue(queue).catch(() => {});
+      await this.onFinished();
+    };
+    flow.ended.then(finish).catch((fault: unknown) => task.fail(fault));
   }
 
-  /** Removes the queue behind `src-exchange`, or its outdated binding. A changed shovel keeps the waiting messages. */
+  /** Follows a change of the source. The cluster looks after the queue of a deleted shovel: see `Broker.useOwnQueue`. */
   async cleanUp(task: api.Task, next: ShovelConfig | null): Promise<void> {
     const { source, keptClusterName, sourceUris } = this.config;
     const { exchange, key: routingKey = '' } = source;
     const usual = ownQueueOf(task, keptClusterName);
-    if (exchange === undefined || Buffer.byteLength(usual) > NAME_BYTES_MAX) return;
-    const isKept =
-      next?.keptClusterName === keptClusterName &&
-      next.source.exchange !== undefined &&
-      next.sourceUris.some((uri) => sourceUris.includes(uri));
-    if (isKept && next.source.exchange === exchange && (next.source.key ?? '') === routingKey) return;
+    if (next === null || exchange === undefined || Buffer.byteLength(usual) > NAME_BYTES_MAX) return;
+    const isSameBinding = next.source.exchange === exchange && (next.source.key ?? '') === routingKey;
+    const isSameBroker =
+      next.keptClusterName === keptClusterName && next.sourceUris.some((it) => sourceUris.includes(it));
+    if (isSameBinding && isSameBroker) return;
+    // The new source collects its messages first. If it cannot, the next run reports that, and the former one goes on.
+    const bound = await new ShovelTask(next, this.onFinished).bindAhead(task).catch(() => 'failed' as const);
+    if (bound === 'failed') return;
     const from = await this.open(task, source);
     const queue = await from.ownQueue(usual);
-    if (next === null) return from.deleteOwnQueue(queue);
-    await from.call('queue.unbind', { queue, exchange, routingKey });
-    if (isKept || next.source.queue === queue) return;
-    // The new source collects its messages meanwhile. If that fails, the next run reports it.
-    const bound = await new ShovelTask(next, this.onFinished).bindAhead(task).catch(() => null);
-    if (bound?.queue !== queue || !mayBeSame(bound.from, from)) return this.retire(task, from, queue);
-    if (from.clusterId === null) throw new Error(`the new source is also a cluster named '${from.clusterName}'`);
+    const isKept = bound?.queue === queue && mayBeSame(bound.from, from);
+    if (!(isKept && isSameBinding)) await from.call('queue.unbind', { queue, exchange, routingKey });
+    if (!isKept && next.source.queue !== queue) await this.retire(task, from, queue);
   }
 
   private async bindAhead(task: api.Task): Promise<{ readonly from: api.Broker; readonly queue: string } | null> {
@@ -128,7 +133,7 @@ export class ShovelTask {
 
   /** Binds a durable queue to `src-exchange`, so that messages wait while the shovel is down. */
   private async bind(task: api.Task, from: api.Broker): Promise<api.BrokerReply> {
-    const { exchange, key: routingKey = '', queueArguments } = this.config.source;
+    const { exchange = '', key: routingKey = '', queueArguments } = this.config.source;
     const temporary = (reason: string): Promise<api.BrokerReply> => {
       task.warn(`messages are lost while the shovel is down, because it cannot declare a durable queue: ${reason}`);
       return from.call('queue.declare', { exclusive: true });
@@ -140,7 +145,10 @@ export class ShovelTask {
         : await from
             .ensure('queue.declare', { queue, durable: true, arguments: queueArguments })
             .catch((error: api.BrokerError) => (error.code === 403 ? temporary(error.message) : Promise.reject(error)));
-    await from.call('queue.bind', { queue: reply.queue, exchange, routingKey });
+    const binding = { exchange, routingKey };
+    const destination = shownKeysOf(this.config.destination);
+    if (reply.queue === queue) await from.useOwnQueue(queue, { bindings: [binding], exchanges: [], destination });
+    else await from.call('queue.bind', { queue: reply.queue, ...binding });
     return reply;
   }
 
@@ -173,7 +181,13 @@ export class ShovelTask {
 
 /** Returns the usual name of the queue behind `src-exchange`. */
 export function ownQueueOf({ name, vhost }: Pick<api.TaskName, 'name' | 'vhost'>, clusterName: string): string {
-  return `shovel: ${name} -> ${clusterName}:${vhost}`;
+  return `${QUEUE_PREFIX}${name} -> ${clusterName}:${vhost}`;
+}
+
+/** Returns the keys of a destination, without the credentials and the query of its URI. */
+function shownKeysOf(destination: Side): Record<string, string> {
+  const uri = destination.uris[0]!.replace(/\?.*/s, '').replace(/\/\/.*@/s, '//');
+  return { 'dest-uri': uri, ...namesOf('dest', destination, '-') };
 }
 
 /** Only Warren tells the id of its cluster. */

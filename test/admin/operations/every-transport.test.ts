@@ -96,14 +96,14 @@ async function federate(scene: Scene): Promise<void> {
   await link(scene, 'federation');
 }
 
-const UNFEDERATED = { arrange: federate, says: /4 messages in queue 'federation: .* will be lost/, lost: 4, closed: 1 };
+const UNFEDERATED = { arrange: federate, says: /4 messages in queue 'federation: .* will stay there/, closed: 1 };
 const overriding = (definition: object) => ['policies/V/top', { pattern: '^down$', priority: 1, definition }] as const;
 
 const OTHER_UPSTREAM = { pattern: '^down$', definition: { 'federation-upstream': 'other' } };
 const importing = (component: string, name: string, value: object) => ({
   ...UNFEDERATED,
   file: { parameters: [{ vhost: 'V', component, name, value }] },
-  says: /^Stops 1 exchange link\.\nproblem: 4 messages in queue 'federation: .* will be lost/,
+  says: /^Stops 1 exchange link\.\nwarning: 4 messages in queue 'federation: .* will stay there/,
 });
 
 const SHOVEL = { 'src-uri': 'amqp:///V', 'dest-uri': 'amqp:///V', 'dest-queue': 'out' };
@@ -200,8 +200,7 @@ const CASES: Readonly<Record<string, Case>> = {
     },
     http: 'parameters/shovel/V/s',
     line: 'clear_parameter shovel s',
-    says: /^Stops 1 link.*4 messages in queue 'shovel: s -> .* will be lost/s,
-    lost: 4,
+    says: /^Stops 1 link.*4 messages in queue 'shovel: s -> .* will stay there/s,
     closed: 1,
   },
   'delete an upstream': {
@@ -216,8 +215,7 @@ const CASES: Readonly<Record<string, Case>> = {
     },
     http: 'parameters/federation-upstream/V/up',
     line: 'clear_parameter federation-upstream up',
-    says: /^Stops 1 link: 'exchange down from up.*4 messages in queue .* will be lost.*2 policies: 'all', 'idle'\./s,
-    lost: 4,
+    says: /^Stops 1 link: 'exchange down from up.*4 messages in queue .* will stay there.*2 policies: 'all', 'idle'\./s,
     closed: 1,
   },
   'delete a federation policy': { ...UNFEDERATED, http: 'policies/V/fed', line: 'clear_policy fed' },
@@ -236,7 +234,7 @@ const CASES: Readonly<Record<string, Case>> = {
     closed: 0, // a new link takes its place
     http: ['policies/V/fed', OTHER_UPSTREAM],
     file: { policies: [{ vhost: 'V', name: 'fed', ...OTHER_UPSTREAM }] },
-    says: /^Changes 1 exchange\. Stops 1 exchange link\.\n.*4 messages in queue 'federation: .* will be lost/,
+    says: /^Changes 1 exchange\. Stops 1 exchange link\.\n.*4 messages in queue 'federation: .* will stay there/,
   },
   'change an upstream set': importing('federation-upstream-set', 'set', [{ upstream: 'other' }]),
   'change the exchange of an upstream': {

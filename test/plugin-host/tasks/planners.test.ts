@@ -12,10 +12,11 @@ test('the tasks of a deleted vhost end at once, before a new vhost can get its n
     return () => running.delete(vhost);
   });
   planners.add(
+    'plugin',
     () => ['shop', 'other'].map((vhost) => ({ kind: 'shovel', vhost, name: 'link', run() {} })),
     assert.fail,
   );
-  planners.start({ metadata: { subscribe() {}, view: { get: () => null } } } as unknown as NodeParts);
+  planners.start({ metadata: { subscribe() {}, view: { get: () => null, rows: () => [] } } } as unknown as NodeParts);
   planners.flush();
   planners.onChanges([{ table: 'vhosts', before: { name: 'shop' }, after: null } as unknown as Change]);
   assert.deepEqual([...running], ['other']);

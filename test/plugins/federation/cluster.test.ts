@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { bodies, control, LocalCluster, type LocalNode, publish } from '../../clustered/support/local-cluster.ts';
 import { eventually, waitFor } from '../../support/wait-for.ts';
 import { ApiClient } from '../management/support/api.ts';
+import { findingOf } from './left-queues.ts';
 import { Site, startBroker } from './support.ts';
 
 const ask = async (node: LocalNode, ...words: string[]) =>
@@ -59,5 +60,19 @@ test('the backlog of a link survives the death of its node, a disabled plugin, a
     await site.expect('jobs', [site.uri]);
     await eventually(0, async () => (await up.channel.checkQueue('jobs')).consumerCount);
   }
-  await eventually([], () => up.leftovers());
+
+  // The exchange has lost its link. Another node continues to watch the queue, and the link finds it again.
+  await up.publish(['absent']);
+  await findingOf(again[0]!, /1 message/);
+  const tasks: Record<string, string>[] = await again[0]!.api.ok('GET', '/api/tasks/v');
+  const watcher = cluster.nodes.findIndex(
+    ({ nodeName }) => nodeName === tasks.find(({ kind }) => kind === 'link-queue')!['node'],
+  );
+  await cluster.end(cluster.nodes[watcher]!, 'SIGKILL');
+  const survivor = again.at(watcher - 1)!;
+  await up.publish(['failed over']);
+  await findingOf(survivor, /2 messages/);
+  await survivor.channel.consume('q', (message) => message && received.add(String(message.content)), { noAck: true });
+  await survivor.setPolicy({ 'federation-upstream': 'up' });
+  await waitFor(() => received.has('absent') && received.has('failed over'));
 });

@@ -1,12 +1,10 @@
 /** Federated exchanges between two nodes. Each test has its own virtual hosts. */
 import assert from 'node:assert/strict';
 import { after, type TestContext, test } from 'node:test';
-import { eventually, waitFor } from '../../support/wait-for.ts';
+import { eventually } from '../../support/wait-for.ts';
 import { checkRing, NEWS, Site, startBroker } from './support.ts';
 
-const warnings: string[] = [];
-const log = { debug() {}, info() {}, warn: (text: string) => void warnings.push(text), error() {} };
-const [east, west] = [await startBroker({ after }, 'east'), await startBroker({ after }, 'west', { log })];
+const [east, west] = [await startBroker({ after }, 'east'), await startBroker({ after }, 'west')];
 const QUEUE = 'federation: news -> west';
 const RUNNING = [['running']];
 let count = 0;
@@ -119,14 +117,6 @@ test('the backlog survives a change of the upstream, and a time without a workin
   assert.match((await down.links())[0].last_error, /keeps its earlier arguments/);
 });
 
-test('after a move to another upstream, the earlier queue stays, and the log names it', async (context) => {
-  const [up, down] = await pair(context);
-  await down.follow(up);
-  await down.follow(await Site.open(context, east, 'elsewhere'));
-  await waitFor(() => warnings.some((text) => text.includes(`the queue for 'west' at ${up.uri} is still in use`)));
-  assert.deepEqual(await up.leftovers(), [QUEUE, `${QUEUE} B`]);
-});
-
 test('a link declares its queue again, also with a reconnect-delay of 0', async (context) => {
   const [up, down] = await pair(context);
   await down.bind('q', '#');
@@ -150,11 +140,11 @@ const REMOVALS: Record<string, (site: Site) => Promise<unknown>> = {
   'virtual host': (site) => site.api.ok('DELETE', `/api/vhosts/${site.vhost}`),
 };
 for (const [what, remove] of Object.entries(REMOVALS)) {
-  test(`deleting the ${what} removes the objects on the upstream`, async (context) => {
+  test(`deleting the ${what} removes the objects on the upstream after an hour`, async (context) => {
     const [up, down] = await pair(context);
     await down.follow(up);
     await remove(down);
-    await eventually([], () => up.leftovers());
+    await west.anHourLater(down.vhost, [], () => up.leftovers());
   });
 }
 

@@ -4,35 +4,11 @@ import { after, test } from 'node:test';
 import { temporaryFolder } from '../../support/temporary-folder.ts';
 import { eventually } from '../../support/wait-for.ts';
 import { numbers } from '../shovel/support.ts';
+import { LINKS, queuesOf, watchesOf } from './left-queues.ts';
 import { type Broker, NEWS, Site, startBroker } from './support.ts';
 
 const far = await startBroker({ after }, 'far');
 const rename = ({ api }: Broker, name: string) => api.ok('PUT', '/api/cluster-name', { name });
-const queuesOf = async ({ api, vhost }: Site): Promise<string[]> =>
-  (await api.ok('GET', `/api/queues/${vhost}`)).map(({ name }: { name: string }) => name);
-
-/** Each creates, changes and removes a link from the exchange of `up` to the queue `q` of `down`. */
-const LINKS = {
-  shovel: {
-    async set(down: Site, uri: string, state: string) {
-      const source = { 'src-uri': uri, 'src-exchange': NEWS, 'src-exchange-key': '#' };
-      await down.set('shovel', 's', { ...source, 'dest-uri': `amqp:///${down.vhost}`, 'dest-queue': 'q' });
-      await eventually(state, async () =>
-        (await down.api.ok('GET', '/api/shovels'))[0].state.replace('terminated', 'error'),
-      );
-    },
-    remove: (down: Site) => down.api.ok('DELETE', `/api/parameters/shovel/${down.vhost}/s`),
-  },
-  federation: {
-    async set(down: Site, uri: string, state: string) {
-      await down.set('federation-upstream', 'up', { uri });
-      await down.setPolicy({ 'federation-upstream': 'up' });
-      await down.untilLinks([[state]], 'status');
-    },
-    remove: (down: Site) => down.clearPolicy(),
-  },
-};
-
 for (const [kind, link] of Object.entries(LINKS)) {
   test(`${kind}: a new cluster name and a restart strand no message, and leave no queue`, async (t) => {
     const dataDir = temporaryFolder('renamed');
@@ -45,7 +21,8 @@ for (const [kind, link] of Object.entries(LINKS)) {
     await up.publish(numbers(50));
     await rename(first, 'new');
     await first.node.stop();
-    down = await Site.open(t, await startBroker(t, 'old', { dataDir }), kind);
+    const second = await startBroker(t, 'old', { dataDir });
+    down = await Site.open(t, second, kind);
     await up.publish(['50']);
     await link.set(down, up.uri, 'running');
     assert.deepEqual(await queuesOf(up), before);
@@ -54,7 +31,13 @@ for (const [kind, link] of Object.entries(LINKS)) {
     assert.equal(messages.at(-1)!.properties.deliveryMode, 2);
 
     await link.remove(down);
-    await eventually([[], []], () => Promise.all([queuesOf(up), up.leftovers()]));
+    await eventually(['running'], () => watchesOf(down));
+    await up.publish(['absent']);
+    await link.set(down, up.uri, 'running');
+    await down.expect('q', ['absent']);
+
+    await link.remove(down);
+    await second.anHourLater(kind, [[], [], []], () => Promise.all([queuesOf(up), up.leftovers(), watchesOf(down)]));
     await link.set(down, up.uri, 'running');
     await eventually([before[0]!.replace('-> old', '-> new')], () => queuesOf(up));
   });

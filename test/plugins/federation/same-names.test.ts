@@ -29,12 +29,12 @@ test('the first downstream keeps the waiting messages, and the second gets a que
 
   // The second one keeps its queue when the usual name becomes free.
   await first.clearPolicy();
-  await eventually(false, async () => (await up.leftovers()).includes(usual));
+  await brokers[1]!.anHourLater('links', false, async () => (await up.leftovers()).includes(usual));
   await second.follow(up, { 'prefetch-count': 5 });
   await up.publish(['e']);
   await second.expect('q', ['e']);
   await second.clearPolicy();
-  await eventually([], () => up.leftovers());
+  await brokers[2]!.anHourLater('links', [], () => up.leftovers());
 });
 
 test('two shovels with the same name each get all messages of an exchange', async (context) => {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { type ConfirmChannel, connect, type Message, type Options } from 'amqplib';
 import type { StartNodeOptions } from '../../../node/index.ts';
+import type { Operable } from '../../../node/wiring/node-options.ts';
 import { eventually, waitFor } from '../../support/wait-for.ts';
 import { type ApiClient, startApiNode } from '../management/support/api.ts';
 
@@ -15,9 +16,24 @@ export interface Broker {
 /** The exchange that `Site.open` declares. */
 export const NEWS = 'news';
 
-export function startBroker(scope: Scope, clusterName: string, options: StartNodeOptions = {}) {
+export async function startBroker(scope: Scope, clusterName: string, options: StartNodeOptions = {}) {
   const plugins = ['rabbitmq_federation', 'rabbitmq_shovel'];
-  return startApiNode(scope, { plugins, ...options, config: { cluster_name: clusterName } });
+  const { promise, resolve: onOperable } = Promise.withResolvers<Operable>();
+  const config = { cluster_name: clusterName };
+  const started = await startApiNode(scope, { plugins, ...options, config, testing: { onOperable } });
+  const { parts, admin } = await promise;
+  /** Like `eventually`, but an hour has passed for the queues that the links of a virtual host have left. */
+  const anHourLater = (vhost: string, expected: unknown, read: () => unknown): Promise<void> =>
+    eventually(expected, async () => {
+      for (const row of [...parts.metadata.view.rows('parameters')]) {
+        const { link, idle } = Object(row.value);
+        if (link?.vhost !== vhost || !(idle?.sinceMs > 0)) continue;
+        const value = { ...Object(row.value), idle: { ...idle, sinceMs: 0 } };
+        await parts.metadata.propose({ type: 'put-parameter', parameter: { ...row, value } });
+      }
+      return read();
+    });
+  return { ...started, admin, anHourLater };
 }
 
 export class Site {

@@ -18,7 +18,7 @@ import type { Vhost } from '../../../broker/topology/vhost.ts';
 import type { MemberStatus } from '../../peers/cluster-operations.ts';
 import { holdingsOf } from '../../peers/node-removal.ts';
 import type { Report } from '../../peers/peer-questions.ts';
-import type { TaskStatus } from '../../task-operations.ts';
+import { LEFT_QUEUE_KIND, type TaskStatus } from '../../task-operations.ts';
 import { explainRoomWait } from '../explain-alarms.ts';
 import type { ExplainParts } from '../explain-parts.ts';
 import { blameTask, explainTask, isOfExchange } from '../explain-task.ts';
@@ -63,7 +63,11 @@ export class ClusterExplainer {
     await this.addNodes(groups, status?.members ?? []);
     await this.addUnavailableQueues(groups, vhosts);
     await this.addExchanges(groups, answers, viewer);
-    for (const task of tasks) if (viewer?.vhosts.includes(task.vhost) ?? true) this.addTask(groups, task);
+    for (const task of tasks) {
+      const isOrphan = task.kind === LEFT_QUEUE_KIND && !this.parts.topology.vhosts.has(task.vhost);
+      if (viewer === null || (isOrphan ? viewer.seesNodes : viewer.vhosts.includes(task.vhost)))
+        this.addTask(groups, task);
+    }
     for (const group of answers.flatMap((survey) => survey.groups)) groups.merge(group);
     const majority = status === null ? null : explainMajority(status.members);
     const zones = status === null ? null : explainZoneMajority([...this.parts.view.rows('nodes')]);
