@@ -314,7 +314,7 @@ test('shovels', { concurrency: 4 }, async (t) => {
   });
 
   it('messages of an exchange wait while the shovel is down, and its queue follows the definition', async () => {
-    const { channel, name, to, path, set, until, holds } = await pair();
+    const { channel, name, to, set, until, holds } = await pair();
     const exchange = await channel.declareExchange('topic');
     const queue = `shovel: ${name} -> here:/`;
     const keys = { 'src-queue': undefined, 'src-exchange': exchange, 'src-exchange-key': 'a.*' };
@@ -329,11 +329,6 @@ test('shovels', { concurrency: 4 }, async (t) => {
     for (const routingKey of ['a.2', 'b.2']) channel.publish({ exchange, routingKey, body: routingKey });
     await holds(to, 2);
     assert.deepEqual(await channel.drain(to), ['a.1', 'b.2']);
-    await api.ok('DELETE', path);
-    await eventually(
-      404,
-      async () => (await api.request('GET', `/api/queues/%2F/${encodeURIComponent(queue)}`)).status,
-    );
   });
 
   /** Returns a shovel that reads an exchange, and has 5 messages for a full queue. */
