@@ -94,6 +94,8 @@ export const component: ParameterComponent = {
 /** Returns whether every message returns to the source, whatever else is bound. */
 function isLoop({ source, destination: { uris, queue, exchange, key } }: Shovel): boolean {
   if (!source.uris.some((uri) => uris.map(placeOf).includes(placeOf(uri)))) return false;
+  // Without a destination, a message goes to the exchange and the key that have brought it to the source.
+  if ((queue ?? exchange ?? key) === undefined) return true;
   if (source.queue !== undefined) return source.queue !== '' && source.queue === (queue ?? (exchange === '' && key));
   const isSameExchange = queue === undefined && (exchange ?? source.exchange) === source.exchange;
   return isSameExchange && (key === undefined || key === (source.key ?? '') || source.key === '#');

@@ -7,7 +7,7 @@ import { parseClassicConfig } from '../../support/config.ts';
 import { eventually } from '../../support/wait-for.ts';
 import { type Keys, LOCAL, startShovels } from './support.ts';
 
-const BASE = { ...LOCAL, 'src-queue': 'q' };
+const BASE = { ...LOCAL, 'src-queue': 'q', 'dest-uri': 'amqp:///far' };
 const problemOf = (value: unknown) =>
   parameterCheck(component)({ component: 'shovel', vhost: '/', name: 's', value }, null);
 
@@ -96,7 +96,8 @@ const CLASSIC = `[{rabbitmq_shovel, [{shovels, [
     {sources, [{broker, "amqp://"}, {declarations, [{'queue.declare', [{queue, <<"middle">>}, durable]}]}]},
     {destinations, [{brokers, ["amqp://"]}, {declarations, [{'queue.declare', [{queue, <<"out">>}]}]}]},
     {queue, <<"middle">>}, {ack_mode, on_publish}, {publish_fields, [{routing_key, <<"out">>}]}]},
-  {undeclared, [{source, [{uris, ["amqp://"]}, {queue, <<"missing">>}]}, {destination, [{uris, ["amqp://"]}]}]},
+  {undeclared, [{source, [{uris, ["amqp://"]}, {queue, <<"missing">>}]},
+    {destination, [{uris, ["amqp://"]}, {publish_fields, [{routing_key, <<"out">>}]}]}]},
   {newer, [
     {source, [{protocol, amqp10}, {uris, ["amqp://"]}, {source_address, <<"a">>}]},
     {destination, [{uris, ["amqp://"]}]}]}]}]}].`;
@@ -146,6 +147,12 @@ test('a shovel whose destination is its source is refused, unless it ends by its
     [{ 'dest-queue': 'q', 'dest-uri': 'amqp://u:p@/%2f?heartbeat=5' }, true],
     [{ 'dest-queue': 'q', 'src-uri': 'amqp://a@Host/v', 'dest-uri': ['amqp://b', 'amqp://b@host:5672/v'] }, true],
     [{ 'dest-exchange': '', 'dest-exchange-key': 'q' }, true],
+    [{ 'dest-queue': undefined }, true],
+    [{ 'dest-queue': undefined, 'dest-exchange': '' }, false],
+    [{ 'dest-queue': undefined, 'dest-exchange-key': 'other' }, false],
+    [{ 'dest-queue': undefined, 'dest-exchange': 'x' }, false],
+    [{ 'dest-queue': undefined, 'dest-uri': 'amqp:///other' }, false],
+    [{ 'dest-queue': undefined, 'src-delete-after': 'queue-length' }, false],
     [fromExchange, true],
     [{ ...fromExchange, 'dest-exchange': 'x', 'dest-exchange-key': 'k' }, true],
     [{ ...fromExchange, 'dest-exchange-key': 'other' }, false],
@@ -154,7 +161,7 @@ test('a shovel whose destination is its source is refused, unless it ends by its
     [{ 'dest-queue': 'q', 'src-uri': 'amqp://host', 'dest-uri': 'amqp://host:5673' }, false],
     [{ 'dest-queue': 'q', 'src-delete-after': 'queue-length' }, false],
   ] as const) {
-    const problem = problemOf(JSON.parse(JSON.stringify({ ...BASE, ...keys })));
+    const problem = problemOf(JSON.parse(JSON.stringify({ ...BASE, ...LOCAL, ...keys })));
     assert.match(problem ?? '', isLoop ? /^the destination is the source/ : /^$/, JSON.stringify(keys));
   }
 });
