@@ -98,7 +98,7 @@ test('operating shovels', async (t) => {
     async () => {
       const value = { ...LOCAL, 'src-protocol': 'amqp10', 'src-address': 'a' };
       const old = { component: 'shovel', vhost: '/', name: 'old', value };
-      const valid = { ...old, name: 'valid', value: { ...LOCAL, 'src-queue': 'q' } };
+      const valid = { ...old, name: 'valid', value: { ...LOCAL, 'src-queue': 'q', 'dest-queue': 'to' } };
       const parameters = [old, valid, { ...old, component: 'federation-upstream' }];
       const warnings = [
         "shovel 'old' in vhost '/' will not work: src-protocol: shovels do not support 'amqp10', expected amqp091 or local",
