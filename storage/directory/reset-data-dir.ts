@@ -11,7 +11,7 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readText, writeFileSynced } from '../database/synced-file.ts';
-import { LATER_PARTS, PARTS } from './data-layout.ts';
+import { EVENTS_FILE, LATER_PARTS, PARTS } from './data-layout.ts';
 import { closeDatabase, lockDataDir } from './data-lock.ts';
 import { LAST_COMMITS_FILE } from './last-commits.ts';
 
@@ -37,7 +37,7 @@ export async function resetDataDir(path: string, membership: string): Promise<vo
 export async function finishReset(path: string): Promise<void> {
   const membership = await readText(join(path, MARK));
   if (membership === null) return;
-  for (const part of [...PARTS, ...LATER_PARTS, LAST_COMMITS_FILE]) {
+  for (const part of [...PARTS, ...LATER_PARTS, LAST_COMMITS_FILE, EVENTS_FILE]) {
     await rm(join(path, part), { recursive: true, force: true });
   }
   await writeMembership(path, membership);

@@ -95,3 +95,35 @@ test('a will that waits for a queue outlasts its own node, and is not repeated w
     return got !== false && `${got.content}` === 'stays away';
   });
 });
+
+test('events that wait for a queue outlast an orderly restart of their nodes, and arrive once', async (context) => {
+  const cluster = new LocalCluster(context);
+  const [first, second, third] = (await cluster.start()) as Nodes;
+  for (const node of cluster.nodes) await control(node, 'plugins', 'enable', 'rabbitmq_event_exchange');
+  for (const [queue, node] of [
+    ['down', first],
+    ['up', second],
+  ] as const) {
+    const { model, channel } = await clientOf(context, node);
+    await channel.assertQueue(queue);
+    await channel.bindQueue(queue, 'amq.rabbitmq.event', 'policy.set');
+    await model.close();
+  }
+  await cluster.end(first, 'SIGTERM');
+  await eventually('down', () => column(second, 'down', 'state'));
+  for (const name of bodies(20)) await control(third, 'set_policy', name, '^none$', '{"max-length":1}');
+  await eventually('20', () => column(second, 'up', 'messages'));
+  // One of the two holds the events.
+  await cluster.stop();
+  const [again] = (await cluster.start()) as Nodes;
+  await eventually('20', () => column(again, 'down', 'messages'));
+  await cluster.stop();
+  const [last] = (await cluster.start()) as Nodes;
+  await control(last, 'set_policy', 'last', '^none$', '{"max-length":1}');
+  const { channel } = await clientOf(context, last);
+  for (const queue of ['down', 'up']) {
+    const names: string[] = [];
+    await channel.consume(queue, (message) => names.push(message?.properties.headers?.['name']));
+    await eventually([...bodies(20), 'last'], () => names);
+  }
+});

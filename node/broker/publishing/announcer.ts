@@ -8,6 +8,8 @@
 import { encodeProperties, type Properties } from '../../../proto/amqp091/properties.ts';
 import { RingQueue } from '../../../proto/base/collections/ring-queue.ts';
 import { type Flushable, TurnStage } from '../../../proto/base/time/turn-queue.ts';
+import type { Message } from '../../../proto/entry/message.ts';
+import { PublishResult } from '../front-end/session.ts';
 import type { Router } from '../topology/router.ts';
 import type { Topology } from '../topology/topology.ts';
 import { ownPublisher } from './own-publisher.ts';
@@ -23,6 +25,8 @@ export interface AnnouncedMessage {
   readonly routingKey: string;
   readonly properties: Partial<Properties>;
   readonly body: Buffer;
+  /** If present, the other bound queues do not get the message. */
+  readonly queues?: ReadonlySet<string>;
 }
 
 export interface Announcement {
@@ -42,11 +46,19 @@ export class Announcer implements Flushable {
   };
   private readonly publish: ReturnType<typeof ownPublisher>;
   private readonly waiting = new RingQueue<Announcement>();
+  /** The messages that a queue has not answered yet, by their tokens. */
+  private readonly pending = new Map<number, { readonly message: Message; readonly lines: readonly PublishLine[] }>();
 
   constructor(context: Announcer['context']) {
     this.context = context;
-    const writer = new QueueWriter(context, UNHEARD, 'forwarder');
-    this.publish = ownPublisher(writer, context.router, hasRoom);
+    const sink = { ...UNHEARD, onPublishDone: (token: number) => void this.pending.delete(token) };
+    const writer = new QueueWriter(context, sink, 'forwarder');
+    const write: QueueWriter['write'] = (lines, message, token) => {
+      const result = writer.write(lines, message, token);
+      if (result === PublishResult.pending) this.pending.set(token, { message, lines });
+      return result;
+    };
+    this.publish = ownPublisher({ lineTo: (queue) => writer.lineTo(queue), write }, context.router, hasRoom);
   }
 
   /** Returns whether the exchange exists and anything is bound to it. */
@@ -58,6 +70,21 @@ export class Announcer implements Flushable {
     if (this.waiting.length < WAITING_MAX) this.waiting.push(announcement);
     else this.countDrop(announcement.exchange);
     this.context.turn.markDirty(this);
+  }
+
+  /** Returns the messages that wait for queues which take nothing at present, oldest first, with the names of those queues. */
+  stranded(): { readonly message: Message; readonly queues: readonly string[] }[] {
+    // A queue answers in order, so the pending messages of a line are its newest ones.
+    const rest = new Map<PublishLine, number>();
+    const isStranded = (line: PublishLine): boolean => {
+      const count = rest.get(line) ?? (line.stuckText === null ? 0 : line.pendingCount);
+      rest.set(line, count - 1);
+      return count > 0;
+    };
+    const newestFirst = [...this.pending.values()].reverse().map(({ message, lines }) => {
+      return { message, queues: lines.filter(isStranded).map(({ destination }) => destination.queue.definition.name) };
+    });
+    return newestFirst.filter(({ queues }) => queues.length > 0).reverse();
   }
 
   flush(): void {
@@ -75,9 +102,17 @@ export class Announcer implements Flushable {
     const vhost = this.context.topology.vhosts.get(vhostName);
     const exchange = vhost?.exchanges.get(name);
     if (vhost === undefined || exchange === undefined || exchange.bindingsFrom.size === 0) return;
-    for (const { routingKey, properties, body } of messages()) {
+    for (const { routingKey, properties, body, queues } of messages()) {
       const isPersistent = properties.deliveryMode === 2;
-      const result = this.publish(vhost, exchange, routingKey, encodeProperties(properties), body, isPersistent);
+      const result = this.publish(
+        vhost,
+        exchange,
+        routingKey,
+        encodeProperties(properties),
+        body,
+        isPersistent,
+        queues,
+      );
       if (result.hasDropped) this.countDrop(name);
       exchange.counters.publishIn++;
       exchange.counters.publishOut += result.count;

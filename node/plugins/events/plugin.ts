@@ -7,6 +7,7 @@ import type { BuiltIn, BuiltInHost, ServedNode } from '../../plugin-host/built-i
 import { keepExchange } from './broker-exchanges.ts';
 import { EVENT_EXCHANGE, EventExchange } from './event-exchange.ts';
 import { LOG_EXCHANGE, publishedLog } from './log-exchange.ts';
+import { resumeEvents, saveEvents } from './saved-events.ts';
 import { eventSettings, settings } from './settings.ts';
 
 const EVENT_PLUGIN = 'rabbitmq_event_exchange';
@@ -25,12 +26,16 @@ export const events: BuiltIn = {
 async function serveEvents(node: ServedNode, host: BuiltInHost): Promise<void> {
   const { config, clock, plugins, nodeId, name, metadata, broker, alarms } = node;
   const vhost = config.read(eventSettings).eventVhost ?? config.values.defaultVhost;
+  const announcer = broker.createAnnouncer();
+  const place = { announcer, vhost, dataDir: node.stores.dataDir, log: node.log };
+  await resumeEvents(place);
+  host.onStop(() => saveEvents(place));
   const exchange = new EventExchange({
     nodeId,
     nodeName: name,
     vhost,
     view: metadata.view,
-    announcer: broker.createAnnouncer(),
+    announcer,
     clients: broker.events,
     alarms: broker.alarms,
     alarmNames: () => alarms.names(),
