@@ -11,6 +11,7 @@
  *   message-time   message time and wall clock of the same moment, see time-notes.ts
  *   unfinished-runs  the latest starts without a stop, see unfinished-runs.ts. Not part of the data
  *   last-scrub     the time from which the next scrub is due, written by node/alarms/scrubber. Not part of the data
+ *   waiting-events  events that waited for a queue at the last stop, written by node/plugins/events. Not part of the data
  *   reserve        64 MiB that are released when the disk is full, see reserve.ts
  *   lock/          an empty LevelDB. Its lock excludes a second process before anything is read or changed
  *   messages/      LevelDB, its journal and the body files: messages of durable queues
