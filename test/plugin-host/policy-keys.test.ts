@@ -25,8 +25,9 @@ async function start(t: TestContext, ...others: readonly Plugin[]) {
     log: { debug: note, info: note, warn: note, error: note },
   });
   const api = new ApiClient(node.ports.management!, 'guest', 'guest');
+  /** Asks as the web UI does. */
   const http = (method: string, path: string, body?: unknown) =>
-    api.request(method, path, body).then(({ text }) => text);
+    api.request(method, path, body, { 'x-warren-ui': '1' }).then(({ text }) => text);
   const ctl = (line: string) => control(line).then(({ out, err }) => out + err);
   /** Returns the answers of all interfaces that take a policy. */
   const setEverywhere = async (definition: object) => [
@@ -71,7 +72,7 @@ test('writing *** back keeps a secret, but does not pass it to another server or
   assert.deepEqual(exported.global_parameters.at(-1).value, [{ token: MARK, size: 2 }]);
 });
 
-test('only an export shows passwords and tokens, whether their plugin runs or not', async (t) => {
+test('neither lists nor the web UI show passwords and tokens, whether their plugin runs or not', async (t) => {
   const { node, http, ctl, setEverywhere, logged } = await start(t);
   /** The mask proves that the text has the place of the secret. */
   const check = (text: string): void => assert.ok(text.includes('***') && !text.includes(MARK), text);

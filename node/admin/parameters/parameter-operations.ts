@@ -68,7 +68,7 @@ export type ParameterCheck = (
   user: CheckedUser | null,
 ) => string | null;
 
-/** Lists never contain secrets. A change without a user is that of an operator. */
+/** Lists hide secrets by default. A change without a user is that of an operator. */
 export class ParameterOperations {
   /** The components of plugins. The plugin host sets it. */
   components: ReadonlyMap<string, ParameterCheck> = new Map();
@@ -85,11 +85,11 @@ export class ParameterOperations {
   }
 
   /** @param vhost null for all. @throws AdminRefusal no-vhost */
-  list(vhost: string | null): readonly Parameter[] {
+  list(vhost: string | null, { withSecrets = false } = {}): readonly Parameter[] {
     if (vhost !== null) this.checkVhost(vhost);
     return vhostParameters(this.metadata.view)
       .filter((row) => vhost === null || row.vhost === vhost)
-      .map(withoutCredentials);
+      .map((row) => (withSecrets ? row : withoutCredentials(row)));
   }
 
   /** @throws AdminRefusal no-vhost, invalid, bad-policy */
@@ -169,12 +169,12 @@ export class ParameterOperations {
     if (reply.type === 'not-found') throw new AdminRefusal('no-parameter', `no queue of a link has the id '${id}'`);
   }
 
-  listGlobal(): readonly GlobalParameter[] {
+  listGlobal({ withSecrets = false } = {}): readonly GlobalParameter[] {
     const { view } = this.metadata;
     // Definitions that were imported from RabbitMQ contain the id of that cluster.
     const stored = globalParameters(view).filter(({ name }) => name !== CLUSTER_ID);
     const id = { name: CLUSTER_ID, value: view.get('cluster', CLUSTER_KEY)?.clusterId ?? '' };
-    return [...stored.map(withoutCredentials), id];
+    return [...(withSecrets ? stored : stored.map(withoutCredentials)), id];
   }
 
   /** `cluster_name` renames the cluster. @returns whether the parameter is new. @throws AdminRefusal invalid */

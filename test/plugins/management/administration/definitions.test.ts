@@ -81,7 +81,7 @@ test('an export is complete, so that another broker gets the credentials of a sh
   const [{ api }, { api: other }] = [await startApiNode(t), await startApiNode(t)];
   await api.ok('POST', '/api/definitions', SAMPLE_DEFINITIONS);
   await api.ok('PUT', '/api/vhosts/team', { tracing: true });
-  for (const path of ['parameters', 'parameters/shovel/team/s']) {
+  for (const path of ['parameters', 'parameters/shovel/team']) {
     const { text } = await api.request('GET', `/api/${path}`);
     assert.ok(text.includes('amqp://***@') && !text.includes(SECRET), path);
   }

@@ -1,4 +1,5 @@
 /** Policies, limits, parameters, the cluster name and features over HTTP. */
+import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startApiNode } from '../support/api.ts';
 import { runSteps, userWithTag } from './steps.ts';
@@ -96,14 +97,17 @@ test('a policymaker changes only the global parameters that have no effect on th
   ]);
 });
 
-test('global parameters are returned without credentials, and include the cluster name', async (t) => {
+test('global parameters are listed without credentials, and include the cluster name', async (t) => {
   const { api } = await startApiNode(t);
   const value = { uris: ['amqp://u:s/e#c@h/v', 'amqps://h?password=s@c&a=1', 'see https://u:sec@h/a@b'], n: 1 };
   const hidden = { uris: ['amqp://***@h/v', 'amqps://h?password=***&a=1', 'see https://***@h/a@b'], n: 1 };
   await runSteps(api, [
     ['PUT /global-parameters/g', { value: false }, 201],
     ['PUT /global-parameters/g', { value }, 204],
-    ['GET /global-parameters/g', null, 200, { name: 'g', value: hidden }],
+    ['GET /global-parameters/g', null, 200, { name: 'g', value }],
+  ]);
+  assert.deepEqual((await api.ok('GET', '/api/global-parameters'))[1], { name: 'g', value: hidden });
+  await runSteps(api, [
     ['DELETE /global-parameters/g', null, 204],
     ['DELETE /global-parameters/g', null, 404],
     ['PUT /global-parameters/g', {}, 400, /key_missing,value/],

@@ -3,9 +3,10 @@
 import { sortedJson } from '../../../../../proto/amqp091/plain-table.ts';
 import type { JsonObject } from '../../../../../proto/base/text/json.ts';
 import { AdminRefusal } from '../../../../base/admin-refusal.ts';
+import { UI_HEADER } from '../../../../http/browser-policy.ts';
 import { objectList, withoutPaging } from '../../../../http/list-query.ts';
 import { objectField } from '../../../../http/message-requests.ts';
-import { type Answer, CREATED, NO_CONTENT, notFound } from '../../../../http/route.ts';
+import { type Answer, type ApiRequest, CREATED, NO_CONTENT, notFound } from '../../../../http/route.ts';
 
 /** Returns the object. @throws ApiError 404 if it is null or undefined */
 export function existing<T>(object: T | null | undefined): T {
@@ -27,16 +28,35 @@ export function sortedByName(query: URLSearchParams): URLSearchParams {
   return query.has('sort') ? query : new URLSearchParams([...query, ['sort', 'name']]);
 }
 
+/**
+ * Returns whether a request for one object gets its secrets. An administrator could also export them, and a tool such as
+ * Terraform replaces an object that it cannot read back. The web UI never shows them.
+ */
+export function seesSecrets({ user, headers }: ApiRequest): boolean {
+  return user.has('administrator') && headers[UI_HEADER] === undefined;
+}
+
 export const EXPECTED_FIELD = {
   expected: { type: 'object', text: 'Fields as they were read. If one has changed, the request is refused with 412.' },
 } as const;
 
-/** Refuses to overwrite a newer change. @param current as GET shows it; null if it is gone @throws AdminRefusal changed */
-export function checkExpected(body: JsonObject, current: JsonObject | null | undefined): void {
+/**
+ * Refuses to overwrite a newer change. @throws AdminRefusal changed
+ * @param current as a list shows it; null if it is gone
+ * @param real the same with its secrets, if the sender may read them
+ */
+export function checkExpected(
+  body: JsonObject,
+  current: JsonObject | null | undefined,
+  real?: JsonObject | null,
+): void {
   if (body['expected'] === undefined) return;
   const expected = Object.entries(objectField(body, 'expected'));
   if (!current) throw new AdminRefusal('changed', 'Nothing was saved, because the object was deleted meanwhile.');
-  const changed = expected.find(([name, value]) => sortedJson(value) !== sortedJson(current[name]))?.[0].slice(0, 50);
+  const forms = real ? [current, real] : [current];
+  const changed = expected
+    .find(([name, value]) => forms.every((form) => sortedJson(value) !== sortedJson(form[name])))?.[0]
+    .slice(0, 50);
   if (changed === undefined) return;
   throw new AdminRefusal(
     'changed',

@@ -5,7 +5,7 @@ import { OPERATOR_POLICY, type Parameter } from '../../../../admin/parameters/st
 import { type ApiRequest, json, type Route } from '../../../../http/route.ts';
 import { checkUnrestricted } from '../../restrictions.ts';
 import { route } from '../../route.ts';
-import { checkExpected, EXPECTED_FIELD, existing, putAnswer, unpagedList } from './answers.ts';
+import { checkExpected, EXPECTED_FIELD, existing, putAnswer, seesSecrets, unpagedList } from './answers.ts';
 import { required } from './fields.ts';
 
 export const parameterRoutes: readonly Route[] = [
@@ -14,7 +14,7 @@ export const parameterRoutes: readonly Route[] = [
   listRoute('/api/parameters/:component/:vhost', 'Lists the parameters of a component in a virtual host.'),
   route('GET', '/api/parameters/:component/:vhost/:name', 'policymaker', {
     summary: 'Returns a parameter.',
-    handle: (request, operations) => json(existing(selected(request, operations)[0])),
+    handle: (request, operations) => json(existing(selected(request, operations, seesSecrets(request))[0])),
   }),
   route('PUT', '/api/parameters/:component/:vhost/:name', 'policymaker', {
     summary: 'Sets a parameter. The components vhost-limits and operator_policy need the tag administrator.',
@@ -27,7 +27,7 @@ export const parameterRoutes: readonly Route[] = [
       if (component === OPERATOR_POLICY) checkUnrestricted('areOperatorPoliciesLocked', operations.node);
       const [current] = selected(request, operations);
       const { body, user } = request;
-      checkExpected(body, current);
+      checkExpected(body, current, selected(request, operations, seesSecrets(request))[0]);
       await operations.parameters.set({ component, vhost, name }, JSON.stringify(required(body, 'value')), user);
       return putAnswer(current === undefined);
     },
@@ -46,8 +46,10 @@ export const parameterRoutes: readonly Route[] = [
   }),
   route('GET', '/api/global-parameters/:name', 'policymaker', {
     summary: 'Returns a global parameter.',
-    handle: ({ params: { name } }, { parameters }) =>
-      json(existing(parameters.listGlobal().find((row) => row.name === name))),
+    handle: (request, { parameters }) => {
+      const all = parameters.listGlobal({ withSecrets: seesSecrets(request) });
+      return json(existing(all.find((row) => row.name === request.params['name'])));
+    },
   }),
   route('PUT', '/api/global-parameters/:name', 'policymaker', {
     summary: 'Sets a global parameter. Those that the broker reads need the tag administrator.',
@@ -73,9 +75,10 @@ function listRoute(path: string, summary: string): Route {
 function selected(
   { params: { component, vhost, name }, user }: ApiRequest,
   { parameters }: BrokerOperations,
+  withSecrets = false,
 ): readonly Parameter[] {
   return parameters
-    .list(vhost ?? null)
+    .list(vhost ?? null, { withSecrets })
     .filter(
       (row) => (component === undefined || row.component === component) && (name === undefined || row.name === name),
     )

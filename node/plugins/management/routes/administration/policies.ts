@@ -9,7 +9,15 @@ import { wantedOf } from '../../../../http/list-query.ts';
 import { json, type Route } from '../../../../http/route.ts';
 import { checkUnrestricted } from '../../restrictions.ts';
 import { route } from '../../route.ts';
-import { checkExpected, EXPECTED_FIELD, existing, putAnswer, sortedByName, unpagedList } from './answers.ts';
+import {
+  checkExpected,
+  EXPECTED_FIELD,
+  existing,
+  putAnswer,
+  seesSecrets,
+  sortedByName,
+  unpagedList,
+} from './answers.ts';
 import { required, requiredText } from './fields.ts';
 
 const KINDS = [
@@ -56,17 +64,28 @@ export const policyRoutes: readonly Route[] = KINDS.flatMap(({ base, table, tag,
     }),
     route('GET', path, tag, {
       summary: `Returns ${one}.`,
-      handle: ({ params: { vhost = '', name = '' } }, { records }) =>
-        json(shownPolicy(existing(records.get(table, rowKey(vhost, name))))),
+      handle: (request, { records }) => {
+        const { vhost = '', name = '' } = request.params;
+        const policy = existing(records.get(table, rowKey(vhost, name)));
+        return json(seesSecrets(request) ? policyJson(policy) : shownPolicy(policy));
+      },
     }),
     route('PUT', path, tag, {
       summary: `Creates or replaces ${one}.`,
       body: BODY,
-      handle: async ({ params: { vhost = '', name = '' }, body }, { node, records, policies }) => {
+      handle: async (request, { node, records, policies }) => {
+        const {
+          params: { vhost = '', name = '' },
+          body,
+        } = request;
         if (isOperator) checkUnrestricted('areOperatorPoliciesLocked', node);
         const value = { ...body, pattern: requiredText(body, 'pattern'), definition: required(body, 'definition') };
         const current = records.get(table, rowKey(vhost, name));
-        checkExpected(body, current && shownPolicy(current));
+        checkExpected(
+          body,
+          current && shownPolicy(current),
+          current && seesSecrets(request) ? policyJson(current) : null,
+        );
         await policies.set(policyFromJson(vhost, name, value), isOperator);
         return putAnswer(current === null);
       },

@@ -23,6 +23,7 @@ import {
   textField,
 } from '../../objects/requests.ts';
 import { route } from '../../route.ts';
+import { seesSecrets } from '../administration/answers.ts';
 import { optionalFlag } from '../administration/fields.ts';
 
 const DELAYED_TYPE = 'x-delayed-message';
@@ -38,8 +39,10 @@ export const exchangeRoutes: readonly Route[] = [
     handle: async (request, operations) => {
       const { query } = request;
       const reader = new ObjectReader(query, operations);
-      const [object] = await exchangeObjects(operations, reader, [exchangeOf(request, operations)], wantedOf(query));
-      return objectAnswer({ ...object, incoming: [], outgoing: [] }, query, reader.silentNodes());
+      const exchange = exchangeOf(request, operations);
+      const [object] = await exchangeObjects(operations, reader, [exchange], wantedOf(query));
+      const real = seesSecrets(request) && { arguments: plainTable(exchange.arguments) };
+      return objectAnswer({ ...object, ...real, incoming: [], outgoing: [] }, query, reader.silentNodes());
     },
   }),
   route('PUT', EXCHANGE, 'management', {

@@ -2,6 +2,7 @@
 
 import { type QueueDefinition, rowKey } from '../../../../../cluster/metadata/definitions.ts';
 import { isInternalQueue } from '../../../../../cluster/metadata/internal-queue.ts';
+import { plainTable } from '../../../../../proto/amqp091/plain-table.ts';
 import type { ObjectChanges } from '../../../../admin/objects/object-changes.ts';
 import type { BrokerOperations } from '../../../../admin/operations.ts';
 import {
@@ -187,7 +188,11 @@ async function showQueue(request: ApiRequest, operations: BrokerOperations): Pro
     reader.hasStatistics && isWanted(wanted, 'consumer_details') ? consumerObjects(reader, [queue]) : [],
   ]);
   const details = reader.hasStatistics ? { consumer_details: consumers, incoming: [], deliveries: [] } : {};
-  return objectAnswer({ ...object, ...owner, ...details }, request.query, reader.silentNodes());
+  // Terraform replaces a queue, with its messages, if it reads other arguments than it has written.
+  const declared = queue.hasAddedType && {
+    arguments: plainTable(queue.arguments.filter(([key]) => key !== 'x-queue-type')),
+  };
+  return objectAnswer({ ...object, ...declared, ...owner, ...details }, request.query, reader.silentNodes());
 }
 
 async function declareQueue(
@@ -200,6 +205,7 @@ async function declareQueue(
     isDurable: optionalFlag(body, 'durable') ?? true,
     isAutoDelete: optionalFlag(body, 'auto_delete') ?? false,
     arguments: argumentsField(body),
+    isReadBack: true,
   };
   const node = textField(body, 'node', '') || null;
   const isNew = operations.objects.declared.get('queues', rowKey(params['vhost'] ?? '', queue.name)) === null;
