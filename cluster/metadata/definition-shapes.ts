@@ -104,6 +104,7 @@ export const QUEUE = recordOf<rows.QueueDefinition>({
   leader: unchecked(),
   epoch: unchecked(),
   replication: unchecked(),
+  hasAddedType: unchecked(),
   isPaused: unchecked(),
   groups: unchecked(),
 });

@@ -158,6 +158,8 @@ export interface QueueDefinition {
   readonly replication: QueueReplication | null;
   /** The exchange that stores messages in this internal queue. The queue is deleted with it. */
   readonly exchange?: string;
+  /** The queue was declared over HTTP, and the broker has added `x-queue-type` to its arguments. */
+  readonly hasAddedType?: true;
   /** An operator has stopped the deliveries. */
   readonly isPaused?: true;
   /** The message groups that have settings of their own, sorted by key. Absent if there are none. */

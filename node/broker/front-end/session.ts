@@ -54,6 +54,8 @@ export interface DeclareQueue {
   readonly name: string;
   /** The client did not choose the name, so it may have the reserved prefix. */
   readonly isGenerated?: boolean;
+  /** The client may read the arguments back, and compare them: see `QueueDefinition.hasAddedType`. */
+  readonly isReadBack?: boolean;
   readonly isPassive: boolean;
   readonly isDurable: boolean;
   readonly isExclusive: boolean;

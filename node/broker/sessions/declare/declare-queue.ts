@@ -265,7 +265,7 @@ function newDefinition(
   const isKept = isDurable && !isExclusive;
   const connectionId = isExclusive ? identity.connectionId : null;
   // No spread syntax: an object created by spreading takes three times the memory, and this one is long-lived.
-  return {
+  const definition: QueueDefinition = {
     isDurable,
     isExclusive,
     isAutoDelete,
@@ -280,6 +280,9 @@ function newDefinition(
     epoch: 0,
     replication: null,
   };
+  return request.isReadBack === true && table !== request.arguments
+    ? { ...definition, hasAddedType: true }
+    : definition;
 }
 
 /** Runs the checks for a new queue: the limits of vhost and node, permissions for dead-lettering, and the arguments. */
