@@ -166,8 +166,8 @@ export class NodeHost implements ProcessOperations {
     return this.runOffline((commands) => commands.forceBoot());
   }
 
-  forgetOffline(name: string): Promise<void> {
-    return this.runOffline((commands) => commands.forgetOffline(name));
+  forgetOffline(name: string, options = { isDryRun: false }): Promise<readonly string[]> {
+    return this.runOffline((commands) => commands.forgetOffline(name, options));
   }
 
   private async restartWithLinks(name: string): Promise<void> {

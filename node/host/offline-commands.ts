@@ -12,11 +12,15 @@
  */
 
 import { randomBytes } from 'node:crypto';
+import type { QueueDefinition } from '../../cluster/metadata/definitions.ts';
+import { fromJson } from '../../cluster/metadata/json-text.ts';
 import { forceBoot } from '../../cluster/raft-driver/forced-boot.ts';
+import { RaftStoreRows } from '../../cluster/raft-driver/raft-store-rows.ts';
 import { parsePeerAddress } from '../../cluster/transport/peer/address.ts';
 import { errorText } from '../../proto/base/text/error-text.ts';
 import { TurnQueue } from '../../proto/base/time/turn-queue.ts';
 import { resetDataDir } from '../../storage/directory/reset-data-dir.ts';
+import { removalLosses } from '../admin/peers/removal-losses.ts';
 import { AdminRefusal } from '../base/admin-refusal.ts';
 import type { Basics } from '../config/basics.ts';
 import { addressesOf, type MembershipNote, memberText, noteText } from '../stores/membership-note.ts';
@@ -101,11 +105,19 @@ export class OfflineCommands {
   }
 
   /** Removes a lost member by a forced boot. Refuses if another disc node remains, because that node must agree. */
-  async forgetOffline(name: string): Promise<void> {
-    const others = await this.withStores(async ({ cluster }) => cluster.others);
+  async forgetOffline(name: string, { isDryRun }: { readonly isDryRun: boolean }): Promise<readonly string[]> {
+    const { others, losses } = await this.withStores(async ({ cluster, raft, nodeId }) => {
+      const texts = new RaftStoreRows(raft).load().rows.get('queues')?.values() ?? [];
+      const queues = Array.from(texts, (text) => fromJson(text) as QueueDefinition); // this program wrote the text
+      // A forced boot also removes the ram nodes.
+      return { others: cluster.others, losses: removalLosses(queues, (id) => id !== nodeId) };
+    });
     if (!others.some((other) => other.name === name)) throw new AdminRefusal('no-node', NOT_A_MEMBER);
     const left = others.filter((other) => other.kind === 'disc' && other.name !== name).map((other) => other.name);
-    if (left.length === 0) return this.forceBoot();
+    if (left.length === 0) {
+      if (!isDryRun) await this.forceBoot();
+      return losses;
+    }
     const text = `${left.join(', ')} must agree: start the disc nodes that are left and ask one that runs, without --offline`;
     throw new AdminRefusal('unavailable', `${text}. When they are lost too: force_boot`);
   }

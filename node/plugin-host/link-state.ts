@@ -1,14 +1,11 @@
 /**
  * Small values that links keep in the metadata, so that they survive a restart and a move to another node. Each one is a
- * parameter of its vhost that no list or export shows. It is deleted with that vhost, and is a part of its backup.
+ * parameter of its vhost that no list shows. It is deleted with that vhost, and is a part of its backup.
  */
 import { rowKey } from '../../cluster/metadata/definitions.ts';
 import { type MetadataClient, MetadataUnavailable } from '../../cluster/metadata-client.ts';
-import { LINK_STATE } from '../admin/parameters/stored-parameters.ts';
+import { KEPT_NAME, LINK_STATE } from '../admin/parameters/stored-parameters.ts';
 import type { TaskName } from '../plugin-api/index.ts';
-
-/** Begins the names of the values of `keptNameOf`. */
-export const KEPT_NAME = 'cluster name of ';
 
 export class LinkState<Value> {
   private readonly metadata: MetadataClient;

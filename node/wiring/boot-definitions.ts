@@ -82,6 +82,7 @@ export class BootDefinitions {
           skipsUnsupported: values.skipsUnsupportedDefinitions,
           skipsUnchanged: values.skipsUnchangedDefinitions,
           hashAlgorithm: values.definitionsHashAlgorithm === 'sha' ? 'sha1' : values.definitionsHashAlgorithm,
+          onRenamed: (sentence) => this.options.log.warn(`definitions from ${source.name}: ${sentence}`),
         });
         this.report(source, skipped);
       } catch (error) {

@@ -126,7 +126,12 @@ test('operators see the whole cluster from each node, and can remove a dead one'
   );
   await eventually('name\non-third\n', () => control(second!, 'list_queues', '--offline', 'name'));
   await assert.rejects(control(second!, 'forget_cluster_node', 'warren2@localhost'), /must be stopped/);
-  await control(second!, 'forget_cluster_node', 'warren3@localhost');
+  const forget = (...flags: string[]) => control(second!, 'forget_cluster_node', ...flags, 'warren3@localhost');
+  const deletion = "Deletes queue 'on-third' in vhost '/' with its messages.\n";
+  assert.equal(await forget('--dry-run'), deletion);
+  assert.equal(await control(second!, 'list_queues', '--offline', 'name'), 'name\non-third\n');
+  assert.equal(await forget(), deletion);
+  assert.equal(await control(second!, 'list_queues', 'name'), 'name\non-second\n');
   await cancelled;
   assert.equal(await names('disk_nodes'), 'warren1@localhost,warren2@localhost');
 });

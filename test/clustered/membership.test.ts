@@ -102,6 +102,9 @@ test('if one of two nodes is lost, the other waits until it is forced to boot, a
   await b.does('stop_app', `join_cluster ${await a.peerAddress()}`, 'start_app');
   // A new member gets its vote a moment after it has joined. Until then, the first node needs no other.
   await eventually(true, async () => /\bvoter\b/.test((await b.control('metadata_store_status')).out));
+  await b.withChannel(async (channel) => void (await channel.assertQueue('of-b')));
+  await a.withChannel(async (channel) => void (await channel.assertQueue('of-a')));
+  await a.does('add_vhost before'); // its commit also stores that the queues were applied
   await b.kill();
   await a.kill();
   await a.start();
@@ -109,7 +112,11 @@ test('if one of two nodes is lost, the other waits until it is forced to boot, a
   await a.does('stop_app');
   const { code, err } = await a.control('reset');
   assert.deepEqual([code, /no_running_cluster_nodes/.test(err)], [69, true]);
-  await a.does('forget_cluster_node --offline b@localhost', 'start_app', 'add_vhost after');
+  for (const flags of [['--dry-run'], ['--dry-run'], []]) {
+    const { out } = await a.control('forget_cluster_node', '-q', '--offline', ...flags, 'b@localhost');
+    assert.equal(out, "Deletes queue 'of-b' in vhost '/' with its messages.\n");
+  }
+  await a.does('start_app', 'add_vhost after');
   await statusIs(a, 'a@localhost running a@localhost');
 
   await b.start();

@@ -1,14 +1,18 @@
 /**
  * Goal: links of the previous release keep their waiting messages through a rolling upgrade, a rollback, and a new cluster
  * name after the upgrade. Method: two real nodes. The upstream gets a message while their links are down.
+ *
+ * Links of this release also look after their queues on an upstream of the last release.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { clientOf } from '../clustered/support/local-cluster.ts';
+import { leftQueueTests } from '../plugins/federation/left-queues.ts';
 import { NEWS, Site, startBroker } from '../plugins/federation/support.ts';
+import { ApiClient } from '../plugins/management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
 import { HOLD, startOldCluster } from './node.ts';
-import { OLDEST_LINKED_RELEASE, oldRelease } from './old-release.ts';
+import { OLDEST_LINKED_RELEASE, oldRelease, PREVIOUS_RELEASE } from './old-release.ts';
 
 test('the queues of links keep their names and messages in every step of an upgrade', async (t) => {
   const old = oldRelease(OLDEST_LINKED_RELEASE);
@@ -45,6 +49,15 @@ test('the queues of links keep their names and messages in every step of an upgr
   await a.control('set_cluster_name', 'renamed');
   await restart(b, null);
 
+  // The new release has recorded the queues that the old one has declared.
+  await a.control('clear_policy', 'federate');
+  await a.control('clear_parameter', 'shovel', 's');
+  await eventually(2, async () => (await b.control('list_tasks')).match(/\blink-queue\b/g)?.length);
+  sent.push(String(sent.length));
+  await up.publish(sent.slice(-1));
+  await a.control('set_parameter', 'shovel', 's', JSON.stringify(shovel));
+  await a.control('set_policy', 'federate', `^${NEWS}$`, '{"federation-upstream": "up"}');
+
   const { channel: reading } = await clientOf(t, a.ready);
   for (const queue of ['federated', 'shovelled']) {
     const seen = new Set<string>();
@@ -52,4 +65,13 @@ test('the queues of links keep their names and messages in every step of an upgr
     await eventually(sent, () => [...seen].sort());
   }
   assert.deepEqual(await queues(), consumed);
+});
+
+test('the queue that a link leaves on the last release', { concurrency: true }, async (suite) => {
+  const [old] = await startOldCluster(suite, 1, oldRelease(PREVIOUS_RELEASE), { 'management.tcp.port': '0' });
+  const { management, amqp } = old!.ready.ports;
+  const far = { api: new ApiClient(management), amqpUrl: `amqp://127.0.0.1:${amqp}` };
+  await Promise.all(
+    leftQueueTests(far, await startBroker(suite, 'near')).map(([title, run]) => suite.test(title, run)),
+  );
 });

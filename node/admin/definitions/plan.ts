@@ -25,7 +25,7 @@ import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { Steps } from '../../base/slices.ts';
 import type { DestinationType } from '../../broker/exchange/exchange.ts';
 import type { ExchangeTypes } from '../../broker/exchange/registry.ts';
-import { hasHiddenCredentials, isStored } from '../parameters/stored-parameters.ts';
+import { hasHiddenCredentials, isStored, LINK_STATE } from '../parameters/stored-parameters.ts';
 import {
   argumentProblems,
   bindingProblems,
@@ -37,6 +37,7 @@ import {
   queueDifference,
   settingProblems,
 } from './checks.ts';
+import { importedLinkState } from './link-queue-names.ts';
 import { type DefinitionItem, mistakeAt, type ReadDefinitions } from './reader.ts';
 
 /**
@@ -224,6 +225,12 @@ class Planner {
 
   private addParameter(item: DefinitionItem, { parameter }: Extract<Command, { type: 'put-parameter' }>): void {
     if (isStored(this.view, parameter)) return;
+    if (parameter.component === LINK_STATE && !this.isRestore) {
+      const state = importedLinkState(this.view, parameter);
+      if (state !== null)
+        this.accept({ ...item, command: { type: 'put-parameter', parameter: state }, isAuxiliary: true }, []);
+      return;
+    }
     if (hasHiddenCredentials(parameter) && !this.isRestore) this.skip(item, 'a URI has *** instead of its credentials');
     else if (parameter.vhost === '') this.accept(item, [behaviourProblem(parameter)]);
     else this.accept({ ...item, command: { type: 'put-parameter', parameter: { ...parameter, user: '' } } }, []);

@@ -25,6 +25,11 @@ export const OPERATOR_POLICY = 'operator_policy';
 export const VHOST_LIMITS = 'vhost-limits';
 /** Its parameters are written by links, and are not listed. */
 export const LINK_STATE = 'link-state';
+/** Begins the names of the parameters of `LINK_STATE` behind `Definitions.keptClusterName`. */
+export const KEPT_NAME = 'cluster name of ';
+/** The parameters of `LINK_STATE` with the id that claims queues, and with the ids of the clusters that were imported. */
+export const CLAIM_ID = 'id';
+export const FORMER_IDS = 'former ids';
 /** Begins the names of the parameters of `LINK_STATE` that describe the queues of links. */
 export const LINK_QUEUE = 'queue ';
 /** Name of the only parameter of the component `vhost-limits`. */

@@ -13,6 +13,7 @@ import type { ListenerStatus } from '../../network/listener-status.ts';
 import { featureFlags } from '../feature-operations.ts';
 import type { ClusterPeers } from './cluster-peers.ts';
 import type { PeerQuestions, Report } from './peer-questions.ts';
+import { removalLosses } from './removal-losses.ts';
 
 const notAMember = "{:not_a_cluster_node, 'The node selected is not in the cluster.'}";
 
@@ -96,23 +97,35 @@ export class ClusterOperations {
     return { members: this.view.size('nodes'), target: this.targetSize };
   }
 
-  /** Removes a stopped node from the cluster permanently. @throws AdminRefusal no-node, node-running, unavailable */
-  forget(name: string): Promise<void> {
-    const node = this.members().find((member) => member.name === name);
-    if (node === undefined) {
-      return Promise.reject(new AdminRefusal('no-node', notAMember));
-    }
+  /** Returns the losses that `forget` would cause, also for a node that still runs. @throws AdminRefusal no-node */
+  previewForget(name: string): readonly string[] {
+    const { nodeId } = this.memberNamed(name);
+    return removalLosses(this.view.rows('queues'), (id) => id === nodeId);
+  }
+
+  /**
+   * Removes a stopped node from the cluster permanently, and returns the losses.
+   * @throws AdminRefusal no-node, node-running, unavailable
+   */
+  async forget(name: string): Promise<readonly string[]> {
     const { peers } = this;
-    if (node.nodeId === this.nodeId || peers === null) {
-      return Promise.reject(new AdminRefusal('node-running', runningText(name)));
+    if (this.memberNamed(name).nodeId === this.nodeId || peers === null) {
+      throw new AdminRefusal('node-running', runningText(name));
     }
+    const losses = this.previewForget(name);
     return new Promise((resolve, reject) => {
       peers.forget(name, (why) => {
-        if (why === null) resolve();
+        if (why === null) resolve(losses);
         else if (why.endsWith('stop it first')) reject(new AdminRefusal('node-running', runningText(name)));
         else reject(new AdminRefusal('unavailable', why));
       });
     });
+  }
+
+  private memberNamed(name: string): NodeDefinition {
+    const node = this.members().find((member) => member.name === name);
+    if (node === undefined) throw new AdminRefusal('no-node', notAMember);
+    return node;
   }
 
   private members(): readonly NodeDefinition[] {

@@ -55,7 +55,7 @@ export async function removeWithoutLoss(
   const running = cluster.runningNodes();
   if (running.includes(name)) throw new AdminRefusal('node-running', `node '${name}' is running: stop it first`);
   const [first, ...others] = (await holdingsOf(view, name, running)).dependent;
-  if (first === undefined) return cluster.forget(name);
+  if (first === undefined) return void (await cluster.forget(name));
   const queues = `${queueText(first)}${others.length > 0 ? ` and ${others.length} more` : ''}`;
   const advice = 'Start the node, or accept the loss with warrenctl forget_cluster_node';
   throw new AdminRefusal('in-use', `removing node '${name}' could lose messages of ${queues}. ${advice}`);

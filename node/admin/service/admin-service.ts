@@ -94,7 +94,12 @@ export const adminMethods: Readonly<Record<string, ServedMethod>> = {
   })),
   AcceptMembers: change(({ process }, { name }: Named) => process.acceptMembers(name)),
   ForceBoot: change(({ process }) => process.forceBoot()),
-  ForgetClusterNodeOffline: change(({ process }, { name }: Named) => process.forgetOffline(name)),
+  ForgetClusterNodeOffline: change(async ({ process }, { name }: Named) => ({
+    effects: await process.forgetOffline(name),
+  })),
+  PreviewForgetClusterNodeOffline: question(async ({ process }, { name }: Named) => ({
+    effects: await process.forgetOffline(name, { isDryRun: true }),
+  })),
 
   ClusterStatus: question(async ({ cluster }) => {
     const status = await cluster.status();
@@ -102,7 +107,8 @@ export const adminMethods: Readonly<Record<string, ServedMethod>> = {
   }),
   RunningNodes: question(({ cluster }) => ({ names: cluster.runningNodes() })),
   ClusterSize: question(({ cluster }) => cluster.size()),
-  ForgetClusterNode: change(({ cluster }, { name }: Named) => cluster.forget(name)),
+  ForgetClusterNode: change(async ({ cluster }, { name }: Named) => ({ effects: await cluster.forget(name) })),
+  PreviewForgetClusterNode: question(({ cluster }, { name }: Named) => ({ effects: cluster.previewForget(name) })),
   Drain: change(async ({ drain }, request: DrainRequest) => ({ whyNot: await drain.drain(request) })),
 
   ListQueues: table('queues'),

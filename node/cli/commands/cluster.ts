@@ -9,7 +9,7 @@ import { type Fields, flagOf, mapOf, messagesOf, numberOf, textField, textsOf } 
 import { LinkFault, NodeRefusal } from '../admin-link.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
-import { bold } from '../formatters.ts';
+import { bold, tableCell } from '../formatters.ts';
 
 const POLL_MS = 200;
 const OFFLINE_WITHOUT_FLAG =
@@ -65,11 +65,12 @@ export const clusterCommands: readonly CliCommand[] = [
   command({
     name: 'forget_cluster_node',
     group: 'Cluster',
-    usage: '[--offline] <existing_cluster_member_node>',
-    summary: 'Removes a node that is down from the cluster, with the queues that only it holds',
+    usage: '[--offline] [--dry-run] <existing_cluster_member_node>',
+    summary: 'Removes a node that is down from the cluster, with the queues that only it holds, and names them',
     args: 1,
     needs: (options) => (options.own['offline'] === true ? 'stopped' : 'nothing'),
-    banner: ([name]) => `Removing node ${name} from the cluster`,
+    banner: ([name], { own }) =>
+      `${own['dryRun'] === true ? 'Previewing the removal of' : 'Removing'} node ${name} from the cluster`,
     run: forgetClusterNode,
   }),
 ];
@@ -87,10 +88,15 @@ async function enableFeatureFlag({ link, args, nodeName }: CommandContext): Prom
   }
 }
 
-async function forgetClusterNode({ link, args, options }: CommandContext): Promise<void> {
-  const isOffline = options.own['offline'] === true;
+async function forgetClusterNode({ link, args, options, print, say }: CommandContext): Promise<void> {
+  const isDryRun = options.own['dryRun'] === true;
+  const method = options.own['offline'] === true ? 'ForgetClusterNodeOffline' : 'ForgetClusterNode';
   try {
-    await link.call(isOffline ? 'ForgetClusterNodeOffline' : 'ForgetClusterNode', { name: args[0] });
+    const effects = textsOf(await link.call(isDryRun ? `Preview${method}` : method, { name: args[0] }), 'effects');
+    // Names come from clients and can contain control characters.
+    for (const effect of effects) print(`${tableCell(effect)}\n`);
+    if (isDryRun && effects.length === 0) say('No queue depends on this node.');
+    if (isDryRun) say('This was a dry run. Nothing was changed.');
   } catch (error) {
     if (!(error instanceof NodeRefusal) || error.kind !== 'app-stopped') throw error;
     throw new CommandFailure(ExitCode.unavailable, OFFLINE_WITHOUT_FLAG);

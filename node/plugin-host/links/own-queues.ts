@@ -7,9 +7,12 @@
  * The first cluster claims the usual queue name, and keeps its backlog. Other clusters append their id to the name. A claim
  * is an internal exchange with the name of the queue. Its alternate exchange, which never exists, names the owner: that is
  * the one argument that every broker compares when an exchange is declared again.
+ *
+ * A cluster that has imported the definitions of the owner takes over the claim, unless the owner still consumes the queue.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { CLUSTER_KEY } from '../../../cluster/metadata/keys.ts';
+import { CLAIM_ID, FORMER_IDS } from '../../admin/parameters/stored-parameters.ts';
 import type * as api from '../../plugin-api/index.ts';
 import { type LinkQueue, linkQueueId, linkQueueState, watchOf } from '../link-queues.ts';
 import { LinkState } from '../link-state.ts';
@@ -32,28 +35,45 @@ export async function ownQueue(run: TaskRun, broker: api.Broker, queue: string):
   // The default is the name of a node. A chosen name makes no claim, so that a rebuilt cluster can take over the queue.
   const mustClaim = name.includes('@') || name !== (LinkState.keptNameOf(metadata, run).value ?? name);
   // The stored id outlives `force_boot` and a restore, which change that of the cluster.
-  const state = new LinkState<string>(metadata, run.vhost, 'id');
+  const state = new LinkState<string>(metadata, run.vhost, CLAIM_ID);
   const id = state.value ?? clusterId.slice(0, ID_CHARACTERS);
   if (state.value === null) await state.store(id);
 
   const other = `${queue} ${id}`;
-  const declare = (exchange: string, passive: boolean): Promise<number> =>
+  const declare = (exchange: string, passive: boolean, owner = id): Promise<number> =>
     broker
       .call('exchange.declare', {
         ...{ exchange, passive, type: 'fanout', durable: true, internal: true },
-        arguments: { 'alternate-exchange': `${other} -` },
+        arguments: { 'alternate-exchange': `${queue} ${owner} -` },
       })
       .then(
         () => 200,
         (error: api.BrokerError) => ([403, 404, 406].includes(error.code) ? error.code : Promise.reject(error)),
       );
   if ((await declare(other, true)) === 200) return other;
+  const formerIds = [new LinkState<string[]>(metadata, run.vhost, FORMER_IDS).value ?? []].flat();
+  for (const inherited of formerIds.length === 0 ? [] : [...formerIds.map((it) => `${queue} ${it}`), queue]) {
+    if ((await declare(inherited, true)) !== 200) continue;
+    if ((await declare(inherited, false)) === 200) return inherited;
+    const answers = await Promise.all(formerIds.map((former) => declare(inherited, false, former)));
+    if (!answers.includes(200) || (await isConsumed(broker, inherited))) continue;
+    await broker.call('exchange.delete', { exchange: inherited });
+    await declare(inherited, false);
+    return inherited;
+  }
   if (!mustClaim && (await declare(queue, true)) !== 200) return queue;
   // A user who may not declare the claim keeps the usual name.
   if ((await declare(queue, false)) !== 406) return queue;
   await declare(other, false);
   run.warn(`another cluster has the queue '${queue}' at ${broker.uri}, so this link uses '${other}'`);
   return other;
+}
+
+function isConsumed(broker: api.Broker, queue: string): Promise<boolean> {
+  return broker.call('queue.declare', { queue, passive: true }).then(
+    ({ consumerCount }) => consumerCount > 0,
+    (error: api.BrokerError) => (error.code === 404 ? false : Promise.reject(error)),
+  );
 }
 
 /** See `Broker.useOwnQueue`. */

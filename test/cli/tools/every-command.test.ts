@@ -251,6 +251,7 @@ const SCRIPT: readonly (readonly [line: string, output?: RegExp, exitCode?: numb
   ['decommission_mqtt_node NODE'],
   ['decommission_mqtt_node rabbit@none', /not a member/, 69],
   ['forget_cluster_node rabbit@none', /not in the cluster/, 69],
+  ['forget_cluster_node --dry-run NODE', /^Deletes queue /],
   ['hipe_compile x'],
   ['rename_cluster_node a b'],
   ['stop_app'],

@@ -10,7 +10,15 @@ import { route } from '../../route.ts';
 import { managementSettings } from '../../settings.ts';
 
 const FILE_NAME_CHARS_MAX = 200;
-const VHOST_SECTIONS = ['parameters', 'policies', 'queues', 'exchanges', 'bindings', 'message_groups'];
+const VHOST_SECTIONS = [
+  'parameters',
+  'policies',
+  'queues',
+  'exchanges',
+  'bindings',
+  'message_groups',
+  'link_queue_names',
+];
 const CLUSTER_SECTIONS = [
   'users',
   'vhosts',
@@ -72,8 +80,13 @@ async function importDefinitions(
   const { uploadedText } = await import('./upload.ts');
   const text = await uploadedText(request, node.config.read(managementSettings).needsJsonExtension);
   if (isDryRun) return jsonText(previewPieces(await definitions.preview(text, options)));
-  const { length } = (await definitions.import(text, options)) ?? [];
-  return length === 0 ? NO_CONTENT : { ...NO_CONTENT, headers: { 'x-skipped-items': String(length) } };
+  const headers: Record<string, string> = {};
+  const onRenamed = (_sentence: string, name: string): void => {
+    headers['x-cluster-name'] = encodeURI(name.toWellFormed());
+  };
+  const { length } = (await definitions.import(text, { ...options, onRenamed })) ?? [];
+  if (length > 0) headers['x-skipped-items'] = String(length);
+  return { ...NO_CONTENT, headers };
 }
 
 /** Reads a boolean parameter. Refuses a mistyped value, which could otherwise turn a dry run into a real import. */
