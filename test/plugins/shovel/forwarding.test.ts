@@ -352,6 +352,7 @@ test('shovels', { concurrency: 4 }, async (t) => {
   })) {
     it(`when its source becomes ${title}, a shovel forwards the waiting messages and deletes their queue`, async () => {
       const { channel, to, set, ownStatus, bindings } = await backedUp();
+      await api.ok('PUT', '/api/vhosts/other', {});
       await set(change);
       await eventually([], bindings);
       await channel.consume(to, { noAck: true });
