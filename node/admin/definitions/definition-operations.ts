@@ -46,6 +46,7 @@ import {
   readDefinitions,
   readSaved,
 } from './reader.ts';
+import { renamingOf } from './renaming.ts';
 import { type ExportOptions, writeDefinitions } from './writer.ts';
 
 /** Size of one part of a batch. Every node parses and checks a part without a pause. */
@@ -69,6 +70,8 @@ export interface ImportOptions {
   readonly user?: ActingUser | null;
   /** Returns the id of the node that counts as the declaring one of a new queue. Default: this node. */
   readonly leaderOf?: (queue: QueueDefinition) => string | undefined;
+  /** Called after an import that has given the cluster another name. */
+  readonly onRenamed?: (sentence: string, name: string) => void;
 }
 
 type HashedPlan = ImportPlan & { readonly hash: string | null };
@@ -111,7 +114,9 @@ export class DefinitionOperations {
   async import(input: DefinitionsInput, options: ImportOptions = {}): Promise<readonly string[] | null> {
     const plan = await this.plan(input, options);
     if (plan === null) return null;
+    const renaming = renamingOf(this.parts.metadata.view, plan.items);
     if (plan.items.length > 0 || plan.hash !== null) await this.apply(plan.items, plan.hash, options.leaderOf);
+    if (renaming !== null) options.onRenamed?.(renaming.sentence, renaming.name);
     return plan.skipped;
   }
 
@@ -200,7 +205,8 @@ export class DefinitionOperations {
 
   /** @param after the definitions as they would be after the import */
   private *warningsOf(items: readonly DefinitionItem[], after: MetadataView): Steps<readonly string[]> {
-    const warnings: string[] = [];
+    const renaming = renamingOf(this.parts.metadata.view, items);
+    const warnings = renaming === null ? [] : [renaming.sentence];
     for (const { command } of items) {
       if (command.type === 'put-policy') {
         const { name, vhost } = command.policy;

@@ -70,8 +70,10 @@ export const administrationMethods: Readonly<Record<string, AdminMethod>> = {
   ImportDefinitions: {
     kind: 'import',
     handle: async ({ definitions }, json, firstPart) => {
-      const skipped = await definitions.import(json, importOptionsOf(firstPart));
-      return { notes: skipped ?? [], isUnchanged: skipped === null };
+      const warnings: string[] = [];
+      const onRenamed = (sentence: string): void => void warnings.push(sentence);
+      const skipped = await definitions.import(json, { ...importOptionsOf(firstPart), onRenamed });
+      return { warnings, notes: skipped ?? [], isUnchanged: skipped === null };
     },
   },
   PreviewDefinitions: {

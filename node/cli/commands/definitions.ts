@@ -44,6 +44,7 @@ export const definitionCommands: readonly CliCommand[] = [
       if (options.own['dryRun'] === true) return printPreview(context, json);
       const reply = await link.send('ImportDefinitions', partsOf(json, options));
       for (const note of textsOf(reply, 'notes')) print(`left out: ${note}\n`);
+      for (const warning of textsOf(reply, 'warnings')) print(`Warning: ${warning}\n`);
       say(
         flagOf(reply, 'isUnchanged')
           ? 'Definitions are unchanged since the last import.'
