@@ -16,6 +16,7 @@ import { secretMistake } from '../../config/secret-checks.ts';
 import { CLUSTER_NAME, HASH_PARAMETER, OPERATOR_POLICY, VHOST_LIMITS } from '../parameters/stored-parameters.ts';
 import { type DefinitionsDocument, documentOfLists, type Json, parseDocument, UnreadableDocument } from './document.ts';
 import { FieldReader, found, impliedHashing, namedValues, parameterValue, placeText, shortened } from './fields.ts';
+import { LINK_QUEUE_NAMES, readLinkQueueName } from './link-queue-names.ts';
 
 const PROTECTION = 'protected_from_deletion';
 
@@ -154,6 +155,9 @@ class DefinitionsReader implements ReadDefinitions {
       yield* this.each('global_parameters', 'name', (json) => this.globalParameter(json));
     }
     yield* this.each('parameters', 'name', (json) => this.parameter(json, this.vhostOf(json)));
+    yield* this.each(LINK_QUEUE_NAMES, 'link', (json) =>
+      readLinkQueueName(json, this.vhostOf(json), this.fields, (text) => this.mistake(text)),
+    );
     yield* this.each('policies', 'name', (json) => this.policyOf(json, false));
     yield* this.each('exchanges', 'name', (json) => this.exchange(json));
     yield* this.each('queues', 'name', (json) => this.queue(json));

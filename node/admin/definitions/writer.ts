@@ -21,6 +21,7 @@ import { globalParameters, vhostParameters } from '../parameters/stored-paramete
 import { type PlainObject, permissionJson, policyJson, topicPermissionJson, userJson, vhostJson } from '../records.ts';
 import { namedVhostLimits } from '../vhosts/limits.ts';
 import type { Json } from './document.ts';
+import { LINK_QUEUE_NAMES, linkQueueNames } from './link-queue-names.ts';
 
 const ROWS_PER_PIECE = 250;
 const GROUPS_PER_ROW = 500;
@@ -66,6 +67,7 @@ export function sectionsOf(view: MetadataView, { vhost, isForBackup = false }: E
   ];
   const topology = new DurableTopology(isForBackup);
   const groupRows = [...view.rows('queues')].filter((row) => row.groups && isExported(row)).flatMap(groupsJson);
+  const linkRows = isForBackup ? [] : linkQueueNames(view);
   return [
     ...(vhost === undefined ? clusterSections() : []),
     section('parameters', vhostParameters(view), (row) => row),
@@ -73,6 +75,7 @@ export function sectionsOf(view: MetadataView, { vhost, isForBackup = false }: E
     section('queues', view.rows('queues'), (row) => topology.queueJson(row)),
     section('exchanges', view.rows('exchanges'), (row) => topology.exchangeJson(row)),
     section('bindings', bindingsInOrder(view), (row) => topology.bindingJson(row)),
+    ...(linkRows.length === 0 ? [] : [section(LINK_QUEUE_NAMES, linkRows, (row) => row)]),
     ...(groupRows.length === 0 ? [] : [section('message_groups', groupRows, (row) => row)]),
   ];
 }
