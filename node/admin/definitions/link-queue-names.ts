@@ -60,7 +60,7 @@ export function readLinkQueueName(
 export function importedLinkState(view: MetadataView, given: ParameterDefinition): ParameterDefinition | null {
   const stored = (name: string) => view.get('parameters', rowKey(LINK_STATE, given.vhost, name))?.value;
   if (given.name !== FORMER_IDS) return stored(given.name) === undefined ? given : null;
-  const former = [stored(FORMER_IDS) ?? []].flat();
+  const former: unknown[] = [stored(FORMER_IDS) ?? []].flat();
   const added = [given.value].flat().filter((id) => id !== stored(CLAIM_ID) && !former.includes(id));
   return added.length === 0 ? null : { ...given, value: [...former, ...added].slice(0, IDS_MAX - 1) };
 }

@@ -49,7 +49,8 @@ async function check(input: Buffer): Promise<number> {
   connection.onLost = run.fail;
   run.guard(async () => {
     await connection.open(parseUri('amqp://'), '/', {});
-    const to = new LinkedBroker(connection, '/', () => assert.fail('no timer fires'));
+    const login = { uris: ['amqp://'], defaultVhost: '/', name: 'fuzz', user: null };
+    const to = new LinkedBroker(connection, '/', login, () => assert.fail('no timer fires'));
     const change = ({ headers }: { headers: object }) => ({ headers: { count: Object.keys(headers).length } });
     await to.forward({ queue: 'q', to, ackMode: 'on-confirm', prefetch: 1, limit: 3, change });
   });

@@ -124,7 +124,7 @@ test('the static shovels of a classic file run their declarations and forward, a
 });
 
 test('a static shovel in the settings declares its queues as a dynamic one does', async (t) => {
-  const shovels = JSON.stringify({ own: { ...BASE, 'dest-queue': 'r' } });
+  const shovels = JSON.stringify({ own: { ...BASE, ...LOCAL, 'dest-queue': 'r' } });
   const { api } = await startShovels(t, { 'plugins.rabbitmq_shovel.shovels': shovels });
   await eventually(['q', 'r'], async () => (await api.ok('GET', '/api/queues')).map(({ name }: Keys) => name));
 });
