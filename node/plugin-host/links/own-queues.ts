@@ -16,7 +16,7 @@ import { CLAIM_ID, FORMER_IDS } from '../../admin/parameters/stored-parameters.t
 import type * as api from '../../plugin-api/index.ts';
 import { type LinkQueue, linkQueueId, linkQueueState, watchOf } from '../link-queues.ts';
 import { LinkState } from '../link-state.ts';
-import { taskKey } from '../tasks/task-owner.ts';
+import { taskKey } from '../task-key.ts';
 import type { TaskRun } from '../tasks/task-run.ts';
 import { parseUri } from './uri.ts';
 

@@ -25,7 +25,7 @@ import { type LinkQueue, leftQueues, linkQueueState, linkQueuesIn, watchOf } fro
 import { LinkState } from '../link-state.ts';
 import { parseUri } from '../links/uri.ts';
 import { thrownText } from '../plugin-run.ts';
-import { taskKey } from './task-owner.ts';
+import { taskKey } from '../task-key.ts';
 import type { TaskRun } from './task-run.ts';
 
 /** Collects changes, because each call of a planner reads all its definitions. */

@@ -3,10 +3,10 @@
  * in the metadata log. The rules T1 to T4 are in docs/decisions/0041-tasks.md.
  */
 import { isOwnerUp } from '../../../cluster/metadata/apply-task.ts';
-import { type Change, type ExchangeDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
+import type { Change, ExchangeDefinition } from '../../../cluster/metadata/definitions.ts';
 import { MetadataUnavailable } from '../../../cluster/metadata-client.ts';
 import { delay, type TimerHandle } from '../../base/timers.ts';
-import type { TaskName } from '../../plugin-api/index.ts';
+import { taskKey } from '../task-key.ts';
 import type { TaskContext } from './context.ts';
 import { ExchangeRun } from './exchange-run.ts';
 import { OwnedTask, type Plan } from './owned-task.ts';
@@ -17,10 +17,6 @@ const PREFERENCE_MS = 300;
 const KEYS_PER_COMMAND_MAX = 200;
 /** Longest time that a stopping node waits for the release of its tasks. */
 const STOP_MS = 1000;
-
-export function taskKey({ kind, vhost, name }: TaskName): string {
-  return rowKey(vhost, name, kind);
-}
 
 export class TaskOwner {
   readonly context: TaskContext;

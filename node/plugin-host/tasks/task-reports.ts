@@ -15,10 +15,11 @@ import { delay } from '../../base/timers.ts';
 import { within } from '../../base/within.ts';
 import type { Json, TaskName } from '../../plugin-api/index.ts';
 import { thrownText } from '../plugin-run.ts';
+import { taskKey } from '../task-key.ts';
 import { type DemandQuestion, ledDemand } from './demand.ts';
 import { taskText } from './owned-task.ts';
 import { ledPage, type PageQuestion } from './pages.ts';
-import { type TaskOwner, taskKey } from './task-owner.ts';
+import type { TaskOwner } from './task-owner.ts';
 
 const GAUGE_MS = 1000;
 /** A request waits for a task that is starting or moving: this many times, for this long. */

@@ -5,10 +5,11 @@ import type { Stops } from '../../base/stops.ts';
 import { SystemTimers } from '../../base/timers.ts';
 import type { OutboundAddress, TaskPlan } from '../../plugin-api/index.ts';
 import type { OutboundRules } from '../outbound-rules.ts';
+import { taskKey } from '../task-key.ts';
 import type { Outbound } from './outbound.ts';
 import { type Plan, taskText } from './owned-task.ts';
 import { Planners } from './planners.ts';
-import { TaskOwner, taskKey } from './task-owner.ts';
+import { TaskOwner } from './task-owner.ts';
 import { TaskReports } from './task-reports.ts';
 
 /** Names with `x-` are those of exchange types. */

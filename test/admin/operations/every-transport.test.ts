@@ -243,7 +243,7 @@ const CASES: Readonly<Record<string, Case>> = {
   },
   'delete an upstream set': { ...UNFEDERATED, http: 'parameters/federation-upstream-set/V/set' },
   'delete a federated exchange': { ...UNFEDERATED, http: 'exchanges/V/down' },
-  'delete the last queue of a federated exchange': { ...UNFEDERATED, http: 'queues/V/q', lost: 9 },
+  'delete the last queue of a federated exchange': { ...UNFEDERATED, http: 'queues/V/q', lost: 5 },
   'narrow the right to read': {
     arrange: consume,
     http: ['permissions/V/V', rights('auto|other')],
@@ -462,16 +462,19 @@ test('a deletion counts the messages of the auto-delete exchanges that end with 
   }
 });
 
-test('the deletion of a vhost counts the messages that wait for its shovel in another one', async () => {
+test('the deletion of a vhost leaves the messages that wait for its shovel in another one', async () => {
   const [source, owner] = [await newScene(), await newScene()];
   await source.channel.assertExchange('x', 'fanout');
   const value = { ...SHOVEL, 'src-uri': `amqp:///${source.v}`, 'src-exchange': 'x' };
   await put('parameters/shovel/V/s', { value })(owner);
   await link(source, 'shovel');
   const { dropped_messages: lost, until } = await api.ok('GET', `/api/preview/vhosts/${owner.v}?delete=true`);
-  assert.equal(lost, 5 + 4);
+  assert.equal(lost, 5);
   await api.ok('DELETE', `/api/vhosts/${owner.v}?max-messages=${lost}&until=${until}`);
-  await eventually(5, async () => (await totalsOf(source)).messages);
+  const watched = async () =>
+    (await api.ok('GET', '/api/tasks')).find(({ vhost }: { vhost: string }) => vhost === owner.v);
+  await eventually({ messages: 4 }, async () => (await watched())?.gauges);
+  assert.equal((await totalsOf(source)).messages, 5 + 4);
 });
 
 test('the preview of a rejection counts the dead letters that find no queue or no room', async () => {

@@ -102,6 +102,17 @@ test('the queue that a link leaves', { concurrency: true }, async (suite) => {
       await eventually([], () => watchesOf(down));
     },
 
+    async 'explain names the queue of a link whose virtual host was deleted'(t) {
+      const { up, down } = await pair(t, 'orphan');
+      await federation.set(down, up.uri);
+      await down.api.ok('DELETE', '/api/vhosts/orphan');
+      await eventually(['running'], () => watchesOf(down));
+      await up.publish(['a']);
+      await eventually(true, async () =>
+        /has 1 message/.test((await down.api.request('GET', '/api/explain/cluster')).text),
+      );
+    },
+
     async 'with resource-cleanup-mode never, the queue is left alone'(t) {
       const { up, down } = await pair(t, 'never');
       await federation.set(down, up.uri);

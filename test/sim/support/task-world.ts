@@ -4,8 +4,9 @@
  */
 import assert from 'node:assert/strict';
 import type { ExchangeType, Task } from '../../../node/plugin-api/index.ts';
+import { taskKey } from '../../../node/plugin-host/task-key.ts';
 import type { TaskContext } from '../../../node/plugin-host/tasks/context.ts';
-import { TaskOwner, taskKey } from '../../../node/plugin-host/tasks/task-owner.ts';
+import { TaskOwner } from '../../../node/plugin-host/tasks/task-owner.ts';
 import type { BrokerPart } from './broker-part.ts';
 import { BrokerWorld } from './broker-world.ts';
 import { NODE_TIMEOUT_MS } from './metadata-part.ts';
