@@ -39,7 +39,7 @@ test('a policy selects upstreams by name, set or pattern', async (context) => {
       'status',
     );
   }
-  await eventually([], () => origin.leftovers());
+  await broker.anHourLater('select', [], () => origin.leftovers());
 });
 
 test('an upstream runs with the loose values that RabbitMQ accepts', async (context) => {
@@ -47,7 +47,7 @@ test('an upstream runs with the loose values that RabbitMQ accepts', async (cont
   await site.follow({ uri }, { 'reconnect-delay': 2.5, 'prefetch-count': 100_000, expires: 0 });
   await site.untilLinks([[NEWS, 'running']], 'exchange', 'status');
   await site.clearPolicy();
-  await eventually([], () => origin.leftovers());
+  await broker.anHourLater('loose', [], () => origin.leftovers());
 });
 
 test('links follow new objects, but not default, internal and exclusive ones, nor those of other links', async (context) => {
