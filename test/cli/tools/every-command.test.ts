@@ -250,6 +250,8 @@ const SCRIPT: readonly (readonly [line: string, output?: RegExp, exitCode?: numb
   ['plugins autocomplete di', /^directories\ndisable\n$/],
   ['decommission_mqtt_node NODE'],
   ['decommission_mqtt_node rabbit@none', /not a member/, 69],
+  ['import_definitions renamed.json', /^Warning: the import renames the cluster from '.*' to 'imported'\n$/],
+  ['import_definitions renamed.json', /^$/],
   ['forget_cluster_node rabbit@none', /not in the cluster/, 69],
   ['forget_cluster_node --dry-run NODE', /^Deletes queue /],
   ['hipe_compile x'],
@@ -281,7 +283,11 @@ test('each command gives its output and exit code', async (context) => {
   await channel.waitForConfirms();
   await client.close();
   const world = {
-    files: { 'empty.json': '{"queues":[]}', '/var/lib/rabbitmq/rabbit.pid': '1' },
+    files: {
+      'renamed.json': '{"global_parameters":[{"name":"cluster_name","value":"imported"}]}',
+      'empty.json': '{"queues":[]}',
+      '/var/lib/rabbitmq/rabbit.pid': '1',
+    },
     runningPids: [1],
     environment: { RABBITMQ_ENABLED_PLUGINS_FILE: join(temporaryFolder('plugins'), 'enabled_plugins') },
   };

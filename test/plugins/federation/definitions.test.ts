@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import type { Definitions, Parameter, PolicyObject } from '../../../node/plugin-api/index.ts';
 import { linksOf } from '../../../node/plugins/federation/upstreams.ts';
-import { eventually } from '../../support/wait-for.ts';
 import { NEWS, Site, startBroker, textsOf } from './support.ts';
 
 const broker = await startBroker({ after }, 'home');
