@@ -47,6 +47,7 @@ import {
   readDefinitions,
   readSaved,
 } from './reader.ts';
+import { renamingOf } from './renaming.ts';
 import { type ExportOptions, writeDefinitions } from './writer.ts';
 
 /** Size of one part of a batch. Every node parses and checks a part without a pause. */
@@ -72,6 +73,8 @@ export interface ImportOptions {
   readonly leaderOf?: (queue: QueueDefinition) => string | undefined;
   /** Called after the import, with the suspended bindings of the users whose permissions it has changed. */
   readonly onWarning?: (text: string) => void;
+  /** Called after an import that has given the cluster another name. */
+  readonly onRenamed?: (sentence: string, name: string) => void;
 }
 
 type HashedPlan = ImportPlan & { readonly hash: string | null };
@@ -116,7 +119,9 @@ export class DefinitionOperations {
     if (plan === null) return null;
     const { onWarning } = options;
     const grantees = onWarning ? await runInSlices(changedGrantees(this.parts.metadata.view, plan.items)) : [];
+    const renaming = renamingOf(this.parts.metadata.view, plan.items);
     if (plan.items.length > 0 || plan.hash !== null) await this.apply(plan.items, plan.hash, options.leaderOf);
+    if (renaming !== null) options.onRenamed?.(renaming.sentence, renaming.name);
     const { objects } = this.parts;
     for (const [vhost, own] of Map.groupBy(grantees, (grantee) => grantee.vhost)) {
       const { importWarnings } = await import('../previews/suspensions.ts');
@@ -229,7 +234,8 @@ export class DefinitionOperations {
 
   /** @param after the definitions as they would be after the import */
   private *warningsOf(items: readonly DefinitionItem[], after: MetadataView): Steps<readonly string[]> {
-    const warnings: string[] = [];
+    const renaming = renamingOf(this.parts.metadata.view, items);
+    const warnings = renaming === null ? [] : [renaming.sentence];
     for (const { command } of items) {
       if (command.type === 'put-policy') {
         const { name, vhost } = command.policy;
