@@ -1,5 +1,5 @@
 /**
- * A life in which every wait must end. A greedy tenant has one or two habits (`waits/habits.ts`), and a bystander uses
+ * A life in which every wait must end. A tenant has one or two habits (`waits/habits.ts`), and a bystander uses
  * another vhost. Most lives have nodes that these habits can fill (`waits/sizes.ts`).
  *
  *   storm   random faults. One node of three may get a fault that lasts to the end
@@ -13,7 +13,8 @@ import { Random } from '../fuzz/core/random.ts';
 import { endFaults, fault, repair } from './broker-scenario.ts';
 import type { SimNode } from './support/sim-node.ts';
 import { checkBounds, checkLengths, leftOver } from './waits/bounds.ts';
-import { HABIT_NAMES, HABITS, type Habit, type HabitName } from './waits/habits.ts';
+import type { Habit } from './waits/habit.ts';
+import { HABIT_NAMES, HABITS, type HabitName } from './waits/habits.ts';
 import { BYSTANDER, FAULT_MS_MAX, type JobQueue, PATIENCE_MS } from './waits/job-ledger.ts';
 import { LIMIT_NAMES, type LimitName, ROOMY, smallNode } from './waits/sizes.ts';
 import { Producer, Worker } from './waits/tenants.ts';
@@ -40,6 +41,8 @@ export const WAIT_EVENTS = [
   'only a majority healed',
   ...LIMIT_NAMES.map((name) => `limit reached: ${name}`),
   'order in a fair group',
+  'life with priorities',
+  'life with skewed sizes',
   'memory alarm',
   'disk alarm',
   'write on a full disk',
@@ -104,10 +107,15 @@ async function begin(seed: number, choices: Choices) {
   const small = isShort ? smallNode(random, wanted, main.fills === 'disk') : ROOMY;
   // Beside a second habit, even a few entries may exceed the bystander's share. It can rely only on what every queue may have.
   const needed = names.length === 1 ? [] : names.map((name) => (HABITS[name] as Habit).bystanderCount ?? 1);
-  const sizes = { ...small, ownAsideMax: Math.max(small.ownAsideMax, ...needed) };
+  const planned = { ...small, ...(isShort && main.sizes) };
+  const sizes = { ...planned, ownAsideMax: Math.max(planned.ownAsideMax, ...needed) };
   const replicas = random.pick(main.replicas ?? (['quorum', 'mirrored', 'single'] as const));
   const world = new WaitWorld(seed, { ...sizes, ...(unshrunk && { [unshrunk]: ROOMY[unshrunk] }) }, replicas);
   world.hasSingleSlots = choices.hasSingleSlots ?? new Random(seed, 61).oneIn(3);
+  world.hasPriorities = new Random(seed, 62).oneIn(3);
+  world.isSkewed = new Random(seed, 63).oneIn(3);
+  if (world.hasPriorities) world.tally('life with priorities');
+  if (world.isSkewed) world.tally('life with skewed sizes');
   const nodes = ['a@h', 'b@h', 'c@h'].slice(0, nodeCount).map((name) => world.addNode(name));
   await repair(world, nodes);
   if (nodeCount === 3 && replicas !== 'single' && random.oneIn(2)) world.victim = random.pick(nodes);
@@ -204,7 +212,8 @@ async function drain(world: WaitWorld): Promise<void> {
   world.texts.push(`${world.nowMs.toFixed(1)} the drain begins`);
   world.isDraining = true;
   jobs.isDiskTaken = false;
-  for (const { drive } of world.servingHosts) Object.assign(drive, { foreignBytes: 0, readBytesPerMs: Infinity });
+  for (const { drive } of world.servingHosts)
+    Object.assign(drive, { foreignBytes: 0, readBytesPerMs: Infinity, syncMs: 0 });
   for (const queue of queues) {
     removeKeys(world, queue, RATE_KEYS, RETRY_KEYS);
     if (queue.workers.length === 0 && !('message-ttl' in queue.policy)) new Worker(world, queue).begin(false);

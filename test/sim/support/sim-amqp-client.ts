@@ -88,7 +88,7 @@ export class SimAmqpClient implements JobChannel {
 
   publish(
     routingKey: string,
-    job: Job & { exchange?: string; replyTo?: string },
+    job: Omit<Job, 'headers'> & { headers: Record<string, string | number>; exchange?: string; replyTo?: string },
     onAnswer = (_isConfirmed: boolean): void => {},
   ): void {
     const { body, headers, priority, exchange = '', replyTo = null } = job;

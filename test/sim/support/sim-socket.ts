@@ -18,6 +18,8 @@ export class SimSocket extends FakeSocket {
   sendBytesPerMs = Number.POSITIVE_INFINITY;
   /** 0: the client does not read. Call `read` after raising it from there. */
   readBytesPerMs = Number.POSITIVE_INFINITY;
+  /** The most that the client takes from the kernel at once. */
+  readBytesMax = Number.POSITIVE_INFINITY;
   unsentBytes = 0;
   unreadBytes = 0;
   /** The bytes that the node has read. */
@@ -56,9 +58,9 @@ export class SimSocket extends FakeSocket {
   }
 
   read(): void {
-    if (this.isReading || this.unread.length === 0 || this.readBytesPerMs === 0) return;
+    if (this.isReading || this.unreadBytes === 0 || this.readBytesPerMs === 0) return;
     this.isReading = true;
-    const bytes = Buffer.concat(this.unread.splice(0));
+    const bytes = take(this.unread, Math.min(this.readBytesMax, this.unreadBytes));
     this.world.after(FLIGHT_MS + bytes.length / this.readBytesPerMs, () => {
       this.isReading = false;
       this.unreadBytes -= bytes.length;
@@ -75,18 +77,12 @@ export class SimSocket extends FakeSocket {
     this.connection.later(FLIGHT_MS + Math.min(bytesMax, this.unsentBytes) / this.sendBytesPerMs, () => {
       this.isSending = false;
       if (this.isPaused || this.isDestroyed) return;
-      const piece = Buffer.concat(this.unsent, Math.min(bytesMax, this.unsentBytes));
-      this.forget(piece.length);
+      const piece = take(this.unsent, Math.min(bytesMax, this.unsentBytes));
+      this.unsentBytes -= piece.length;
+      this.receivedBytes += piece.length;
       this.receive(piece);
       this.sendNext();
     });
-  }
-
-  private forget(bytes: number): void {
-    this.unsentBytes -= bytes;
-    this.receivedBytes += bytes;
-    while (bytes > 0 && bytes >= this.unsent[0]!.length) bytes -= this.unsent.shift()!.length;
-    if (bytes > 0) this.unsent[0] = this.unsent[0]!.subarray(bytes);
   }
 
   // The node's side
@@ -120,4 +116,12 @@ export class SimSocket extends FakeSocket {
     this.completeWrites();
     this.world.after(2 * FLIGHT_MS, () => this.client.onEnd());
   }
+}
+
+/** Removes the first bytes from a list of buffers, and returns a copy of them. */
+function take(buffers: Buffer[], bytes: number): Buffer {
+  const piece = Buffer.concat(buffers, bytes);
+  while (bytes > 0 && bytes >= buffers[0]!.length) bytes -= buffers.shift()!.length;
+  if (bytes > 0) buffers[0] = buffers[0]!.subarray(bytes);
+  return piece;
 }

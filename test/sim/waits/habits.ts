@@ -1,29 +1,14 @@
 /**
- * The habits of a greedy tenant. Each one plans queues and programs that cause one kind of shortage or wait, with sizes from
- * the seed. A habit has no checks of its own: the ledger judges all lives by the same rules.
+ * The table of all habits. It begins with those of a greedy tenant, each of which causes one kind of shortage or wait.
  */
 import { ENTRY_BYTES } from '../../../node/broker/base/limits.ts';
-import type { Random } from '../../fuzz/core/random.ts';
+import { type Habit, link, served, times } from './habit.ts';
+import { HONEST_HABITS } from './honest-habits.ts';
 import { BYSTANDER, HOUR_MS, type JobQueue } from './job-ledger.ts';
 import { FREE_LIMIT_BYTES } from './sim-drive.ts';
-import { JOB_BYTES, KIB, type LimitName, MIB, SMALL_DISK_BYTES, SMALL_MEMORY_BYTES } from './sizes.ts';
+import { JOB_BYTES, KIB, MIB, SMALL_DISK_BYTES, SMALL_MEMORY_BYTES } from './sizes.ts';
 import { Caller, Producer, Purger, Responder, Worker } from './tenants.ts';
-import type { Replicas, WaitWorld } from './wait-world.ts';
-
-export interface Habit {
-  /** What it fills. Null: it needs few bytes, so it may be added to a life with another habit. */
-  readonly fills: 'disk' | 'memory' | null;
-  /** The limits that it reaches. Its lives always shrink them. */
-  readonly limits?: readonly LimitName[];
-  /** The deliveries or groups that a queue of the bystander needs at once. Absent: one. */
-  readonly bystanderCount?: number;
-  /** Absent: 1 or 3. */
-  readonly nodeCount?: number;
-  /** Absent: any. */
-  readonly replicas?: readonly Replicas[];
-  /** @param isShort false in a life without a shortage. A habit then leaves out the one that it causes itself */
-  plan(world: WaitWorld, random: Random, isShort: boolean): void;
-}
+import type { WaitWorld } from './wait-world.ts';
 
 const FAIR = { 'message-group-by': 'header:key', 'message-group-order': 'fair' };
 const HOURLY = { ...FAIR, 'message-group-rate': 1, 'delivery-rate-period': HOUR_MS };
@@ -36,22 +21,6 @@ const BACKLOG = { bytes: JOB_BYTES, count: (1.5 * SMALL_DISK_BYTES) / JOB_BYTES,
 const MANY = { bytes: 100, count: 120, unconfirmedMax: 10 };
 /** Small jobs with new keys, from the healing on. */
 const NEW_KEYS = { bytes: 100, everyMs: 400, afterHealingMs: 0, keyOf: (index: number) => `new ${index}` };
-
-const times = <T>(count: number, make: () => T): T[] => Array.from({ length: count }, make);
-
-/** Sends the dead letters of `source` to `targets`. With several, a job keeps its routing key. */
-function link(source: JobQueue, ...targets: JobQueue[]): void {
-  const key = targets.length === 1 && { 'dead-letter-routing-key': targets[0]!.name };
-  source.policy = { ...source.policy, 'dead-letter-exchange': '', ...key };
-  source.targets.push(...targets);
-}
-
-/** Plans a queue with a worker that acknowledges everything. */
-function served(world: WaitWorld, name: string, policy = {}, vhost = '/'): JobQueue {
-  const queue = world.addQueue(name, policy, vhost);
-  new Worker(world, queue);
-  return queue;
-}
 
 /**
  * Plans customers that get one job an hour. Some come before the last fault, and new ones after it. They have a second job,
@@ -357,6 +326,7 @@ export const HABITS = {
       });
     },
   },
+  ...HONEST_HABITS,
 } satisfies Record<string, Habit>;
 
 export type HabitName = keyof typeof HABITS;

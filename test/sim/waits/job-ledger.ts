@@ -2,16 +2,17 @@
  * Records what the clients of a life send and receive, and judges from these records alone. It never asks a broker why
  * something waits. Once a majority is healed, these must happen within `PATIENCE_MS`:
  *
- * - No idle worker: a worker that has nothing to do gets a job that is due, also a dead letter, unless the job's own group
- *   rests or has a delayed job. A publish for such a worker is answered.
+ * - No idle worker: a worker that has nothing to do gets a job that is due, also a dead letter or a scheduled job, unless
+ *   the job's own group rests or has a delayed job. That includes a worker that keeps other jobs, or that has not filled its
+ *   batch. A publish for such a worker is answered.
  * - No bystander waits: every publish of the other vhost is answered, and so is every purge.
- * - No starvation: a dead letter is delivered before the jobs that clients send much later.
+ * - No starvation: a dead letter is delivered before the jobs that clients send much later, unless their priority is higher.
  *
  * No client that reads is closed, and only a queue with a length limit refuses a job. If foreign files have filled a disk,
  * publishes and dead letters may wait. Violations of all this are `standstills`.
  *
  * Other violations fail the life at once: a changed body, a repetition without a mark or without a fault, a wrong order,
- * and a delivery that comes too early for the rate of its group.
+ * and a delivery that comes before its time, or too early for the rate of its group.
  */
 import assert from 'node:assert/strict';
 import type { BrokerWorld } from '../support/broker-world.ts';
@@ -23,11 +24,14 @@ export const PATIENCE_MS = 30_000;
 export const FAULT_MS_MAX = 3600;
 export const BYSTANDER = 'bystander';
 export const HOUR_MS = 3_600_000;
+export const PRIORITY_MAX = 9;
 
 export interface JobQueue extends QueuePlan {
   policy: Readonly<Record<string, unknown>>;
   /** The node through which it is declared. Absent: any. */
   home?: SimNode;
+  /** Replaces the usual time within which an idle worker must get a job. */
+  patienceMs?: number;
   /** The queues that its dead letters may reach. A job names one of several. */
   readonly targets: JobQueue[];
   readonly workers: { readonly isIdle: boolean; readonly held: readonly { readonly job: Job }[] }[];
@@ -39,12 +43,19 @@ export interface JobQueue extends QueuePlan {
   readonly served: Map<string, Job>;
 }
 
-/** One copy of a published message. A fanout has one for each queue. */
-export interface Job {
-  readonly id: number;
+/** What a publisher chooses for a message. */
+export interface JobShape {
   readonly bytes: number;
   /** The key of its group, or its target. */
   readonly key: string;
+  readonly priority: number;
+  /** It is scheduled for this long after its publish. 0 if it is not scheduled. */
+  readonly delayMs: number;
+}
+
+/** One copy of a published message. A fanout has one for each queue. */
+export interface Job extends JobShape {
+  readonly id: number;
   /** The connection that has sent it. */
   readonly sender: object;
   readonly sentAtMs: number;
@@ -64,7 +75,7 @@ export interface Job {
   idleMs: number;
 }
 
-/** A publish or a purge that has no answer yet. */
+/** A publish, a purge or a call that has no answer yet. */
 export interface Request {
   readonly what: string;
   readonly queue: JobQueue;
@@ -78,17 +89,18 @@ export function bodyOf({ id, bytes }: Pick<Job, 'id' | 'bytes'>): string {
   return ''.padEnd(bytes, `${id} `);
 }
 
+export const isFair = (policy: JobQueue['policy']): boolean => policy['message-group-order'] === 'fair';
 const hasRate = ({ policy }: JobQueue): boolean => policy['delivery-rate-period'] === HOUR_MS;
 const hasSingleSlots = ({ policy }: JobQueue): boolean => policy['message-group-concurrency'] === 1;
 /** In a fair queue, a group with several slots has no order. */
-const hasOrder = (queue: JobQueue): boolean => queue.policy['message-group-order'] !== 'fair' || hasSingleSlots(queue);
+const hasOrder = (queue: JobQueue): boolean => !isFair(queue.policy) || hasSingleSlots(queue);
 const hasLongRetries = ({ policy }: JobQueue): boolean => policy['delayed-retry-min'] === HOUR_MS;
 
 export class JobLedger {
   /** By the id of the message. */
   readonly jobs: (readonly Job[])[] = [];
   readonly requests = new Set<Request>();
-  /** The first violation of each kind in each vhost. */
+  /** The first violation of each kind for each sort of queue. */
   readonly standstills = new Map<string, string>();
   healedAtMs = Number.POSITIVE_INFINITY;
   isDiskTaken = false;
@@ -102,7 +114,7 @@ export class JobLedger {
   /** Those of all processes that have run during a delivery. */
   private readonly meters = new Set<{ readonly forgottenRestCount: number }>();
   private readonly world: BrokerWorld;
-  /** By consumer, sender and key: the id of the last first delivery. */
+  /** By consumer, sender, and key with priority: the id of the last first delivery. */
   private readonly lastIds = new WeakMap<object, Map<object, Map<string, number>>>();
 
   constructor(world: BrokerWorld) {
@@ -113,15 +125,14 @@ export class JobLedger {
     return this.world.nowMs >= this.healedAtMs;
   }
 
-  report(kind: string, { vhost = '/', name }: QueuePlan, text: string): void {
-    if (this.isHealed) this.standstills.getOrInsert(`${kind} ${vhost}`, `${kind}: ${name} ${text}`);
+  report(kind: string, { name }: QueuePlan, text: string): void {
+    if (this.isHealed) this.standstills.getOrInsert(`${kind} ${name.replace(/\d+$/, '')}`, `${kind}: ${name} ${text}`);
   }
 
-  onSent(queues: readonly JobQueue[], sender: object, bytes: number, key: string): readonly Job[] {
+  onSent(queues: readonly JobQueue[], sender: object, shape: JobShape): readonly Job[] {
     const common = {
       id: this.jobs.length,
-      bytes,
-      key,
+      ...shape,
       sender,
       sentAtMs: this.world.nowMs,
       dueAtMs: 0,
@@ -134,8 +145,8 @@ export class JobLedger {
     this.jobs.push(jobs);
     for (const job of jobs) {
       // During the faults, a group may have a delivery that no client sees.
-      if (!this.isHealed && (hasRate(job.queue) || hasLongRetries(job.queue))) job.queue.pausedKeys.add(key);
-      this.enter(job, job.queue);
+      if (!this.isHealed && (hasRate(job.queue) || hasLongRetries(job.queue))) job.queue.pausedKeys.add(job.key);
+      this.enter(job, job.queue, job.delayMs);
     }
     return jobs;
   }
@@ -180,14 +191,17 @@ export class JobLedger {
     const must = (isTrue: boolean, text: string): void => assert.ok(isTrue, `job ${job.id} of ${queue.name} ${text}`);
     this.note(job);
     must(body === bodyOf(job), 'has another body');
+    must(this.world.nowMs >= Math.floor(job.sentAtMs) + job.delayMs, 'comes before its time');
     // A job that has died may have entered the queue again.
     must(isRedelivered || job.unmarkedCount++ <= job.deathCount, 'is delivered again, but not marked as redelivered');
     const isPeaceful = !this.hasLosses && this.world.ledger.faultsAtMs.length === 0;
     must(job.state === 'waiting' || job.deliveryCount === 0 || !isPeaceful, `is delivered while it is ${job.state}`);
     if (!isRedelivered && job.deathCount === 0) {
       const ids = this.lastIds.getOrInsert(consumer, new Map()).getOrInsert(job.sender, new Map());
-      must(job.id > (ids.get(job.key) ?? -1) || !hasOrder(queue), `comes after job ${ids.get(job.key)}`);
-      ids.set(job.key, job.id);
+      const line = `${job.key} ${job.priority}`;
+      const isOrdered = hasOrder(queue) && job.delayMs === 0;
+      must(job.id > (ids.get(line) ?? -1) || !isOrdered, `comes after job ${ids.get(line)}`);
+      ids.set(line, job.id);
       this.checkStarvation(job);
     }
     if (hasSingleSlots(queue)) {
@@ -217,10 +231,12 @@ export class JobLedger {
     return [...this.meters].reduce((sum, { forgottenRestCount }) => sum + forgottenRestCount, 0);
   }
 
-  private checkStarvation({ queue, sentAtMs }: Job): void {
+  private checkStarvation({ queue, sentAtMs, priority }: Job): void {
     const sinceMs = sentAtMs - PATIENCE_MS;
     if (sinceMs < this.healedAtMs) return;
-    const letters = [...queue.jobs].filter((job) => job.deathCount > 0 && this.isDue(job, sinceMs));
+    const letters = [...queue.jobs].filter(
+      (job) => job.deathCount > 0 && job.priority >= priority && this.isDue(job, sinceMs),
+    );
     if (letters.length === 0) return;
     this.report('starvation', queue, `delivers a job that was sent 30 s after ${letters.length} dead letters were due`);
   }
@@ -258,9 +274,14 @@ export class JobLedger {
     for (const queue of queues.filter(hasIdleWorker)) {
       const due = [...queue.jobs].filter((job) => this.isDue(job, this.world.nowMs));
       for (const job of due) job.idleMs += passedMs;
-      if (!due.some(({ idleMs }) => idleMs > PATIENCE_MS)) continue;
+      const { patienceMs = PATIENCE_MS } = queue;
+      if (!due.some(({ idleMs }) => idleMs > patienceMs)) continue;
       const what = due.some(({ deathCount }) => deathCount > 0) ? 'dead letters' : 'jobs';
-      this.report('idle worker', queue, `has not delivered for 30 s, although ${due.length} ${what} are due`);
+      this.report(
+        'idle worker',
+        queue,
+        `has waited for ${patienceMs / 1000} s, although ${due.length} ${what} are due`,
+      );
     }
     for (const request of this.requests) {
       const { what, queue, isOwed, patienceMs } = request;

@@ -27,6 +27,8 @@ export class SimDrive {
   private readonly temporaryFiles = new Set<Buffer[]>();
   reserveBytes = RESERVE_BYTES;
   readBytesPerMs = Number.POSITIVE_INFINITY;
+  /** What a sync takes beyond the delay of the machine's disk. */
+  syncMs = 0;
   readBytes = 0;
   writtenBytes = 0;
   /** The alarms of the current process. */
@@ -84,7 +86,8 @@ export class SimDrive {
       write: (batch, isSync, done) => {
         const fits = batch.bytes <= this.freeBytes;
         database.failWrites(fits ? null : noSpaceError());
-        database.write(batch, isSync, done);
+        const late: typeof done = (error) => machine.post(this.syncMs, () => done(error), currentLife);
+        database.write(batch, isSync, isSync && this.syncMs > 0 ? late : done);
         if (fits) this.writtenBytes += batch.bytes;
         this.listener?.onWrite(batch.bytes);
       },

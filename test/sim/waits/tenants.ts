@@ -3,14 +3,29 @@
  * connects again after a loss, and tells the ledger what it sends and receives.
  */
 import { REPLY_NAME } from '../../../node/broker/front-end/reply-to.ts';
+import { DELIVERY_TIME_HEADER } from '../../../proto/entry/message.ts';
 import { SimAmqpClient } from '../support/sim-amqp-client.ts';
-import { BYSTANDER, bodyOf, type Job, type JobQueue, PATIENCE_MS, type Request } from './job-ledger.ts';
-import { KIB } from './sizes.ts';
+import { WALL_MS } from '../support/sim-node.ts';
+import { READ_BYTES } from '../support/sim-socket.ts';
+import {
+  BYSTANDER,
+  bodyOf,
+  isFair,
+  type Job,
+  type JobQueue,
+  PATIENCE_MS,
+  PRIORITY_MAX,
+  type Request,
+} from './job-ledger.ts';
+import { JOB_BYTES, KIB } from './sizes.ts';
 import type { WaitWorld } from './wait-world.ts';
 
 /** A fast network, in relation to the memory of a small node. */
 const FAST_BYTES_PER_MS = 4 * KIB;
 const RECONNECT_MS_MAX = 300;
+/** The factors of skewed sizes. Their mean is about 1. */
+const SKEWS = [0.1, 0.1, 0.1, 0.1, 0.1, 0.1, 0.1, 0.1, 0.5, 0.5, 2, 8];
+const PRIORITIES = [0, 0, 0, 1, 5, PRIORITY_MAX];
 const CAPABILITIES = { consumer_cancel_notify: true, 'connection.blocked': true };
 
 export interface Manner {
@@ -27,6 +42,8 @@ export interface Publishing {
   readonly fanout?: { readonly name: string; readonly queues: readonly JobQueue[] };
   /** The key for groups and deduplication. Behind a fanout exchange, it is also the routing key. */
   readonly keyOf?: (index: number) => string;
+  /** Schedules each job. The wall clocks of the nodes must be right. */
+  readonly delayMs?: number;
   /** Replaces the usual time for the answer, and says that nothing excuses a longer one. */
   readonly patienceMs?: number;
   /** No disk has room for it, so it may wait until its producer gives up. */
@@ -58,8 +75,13 @@ export abstract class Tenant<Options extends Manner = Manner> {
   /** Called when the life begins to drain. From then on, a tenant reads, acknowledges, and sends no new job. */
   relent(): void {
     if (this.client === null) return;
-    Object.assign(this.client.socket, { sendBytesPerMs: FAST_BYTES_PER_MS, readBytesPerMs: FAST_BYTES_PER_MS });
-    this.client.socket.read();
+    this.client.socket.sendBytesPerMs = FAST_BYTES_PER_MS;
+    this.readQuickly();
+  }
+
+  protected readQuickly(): void {
+    this.client!.socket.readBytesPerMs = FAST_BYTES_PER_MS;
+    this.client!.socket.read();
   }
 
   protected abstract onOpen(client: SimAmqpClient): void;
@@ -84,7 +106,8 @@ export abstract class Tenant<Options extends Manner = Manner> {
     const client = new SimAmqpClient(world, connection, 'confirm', CAPABILITIES, host.context);
     host.sockets.push(Object.assign(client.socket, { sendBytesPerMs, readBytesPerMs: FAST_BYTES_PER_MS }));
     client.onSubscribed = () => {
-      if (!world.isDraining) client.socket.readBytesPerMs = readBytesPerMs ?? FAST_BYTES_PER_MS;
+      if (world.isDraining || readBytesPerMs === undefined) return;
+      Object.assign(client.socket, { readBytesPerMs, readBytesMax: READ_BYTES });
     };
     client.onLost = (reason) => {
       world.onText(host.part, `a client of ${queue.name} has lost its connection: ${reason}`);
@@ -110,10 +133,12 @@ export abstract class Tenant<Options extends Manner = Manner> {
   }
 
   protected publish(queue: JobQueue, how: Publishing, onAnswer = (): void => {}): void {
-    const { bytes, fanout, keyOf, patienceMs, isOversized } = how;
+    const { world } = this;
+    const { bytes, fanout, keyOf, delayMs = 0, patienceMs, isOversized } = how;
     const client = this.client!;
     const key = keyOf?.(this.sentCount++) ?? '';
-    const jobs = this.world.jobs.onSent(fanout?.queues ?? [queue], client, bytes, key);
+    const priority = world.hasPriorities && !isFair(queue.policy) ? world.random.pick(PRIORITIES) : 0;
+    const jobs = world.jobs.onSent(fanout?.queues ?? [queue], client, { bytes, key, priority, delayMs });
     const isOwed = queue.vhost === BYSTANDER || patienceMs !== undefined ? 'unless the disk is taken' : 'if idle';
     const answered = this.ask({
       what: 'publish',
@@ -122,11 +147,14 @@ export abstract class Tenant<Options extends Manner = Manner> {
       patienceMs: patienceMs ?? PATIENCE_MS,
       waitedMs: -(client.socket.unsentBytes + bytes) / client.socket.sendBytesPerMs,
     });
-    const headers = key === '' ? {} : { key, 'x-deduplication-header': key };
-    const job = { body: bodyOf(jobs[0]!), headers, priority: 0, exchange: fanout?.name ?? '' };
+    const headers = {
+      ...(key !== '' && { key, 'x-deduplication-header': key }),
+      ...(delayMs > 0 && { [DELIVERY_TIME_HEADER]: WALL_MS + Math.floor(world.nowMs) + delayMs }),
+    };
+    const job = { body: bodyOf(jobs[0]!), headers, priority, exchange: fanout?.name ?? '' };
     client.publish(fanout === undefined ? queue.name : key, job, (isConfirmed) => {
       answered();
-      this.world.jobs.onAnswer(jobs, queue, isConfirmed);
+      world.jobs.onAnswer(jobs, queue, isConfirmed);
       onAnswer();
     });
   }
@@ -147,7 +175,7 @@ export class Producer extends Tenant<ProducerOptions> {
     const { count = Number.POSITIVE_INFINITY, everyMs = 20, unconfirmedMax = 1 } = this.options;
     if (this.world.isDraining) return;
     for (; this.count < count && this.requests.size < unconfirmedMax; this.count++)
-      this.publish(this.queue, this.options);
+      this.publish(this.queue, { ...this.options, bytes: this.nextBytes() });
     if (this.count < count)
       client.after(everyMs * (0.5 + this.world.random.below(100) / 100), () => this.onOpen(client));
   }
@@ -156,12 +184,25 @@ export class Producer extends Tenant<ProducerOptions> {
     super.relent();
     if (this.options.isOversized) this.leave();
   }
+
+  /** A habit that plans larger jobs than usual relies on their size. */
+  private nextBytes(): number {
+    const { isSkewed, random } = this.world;
+    const { bytes } = this.options;
+    return isSkewed && bytes <= JOB_BYTES ? Math.ceil(bytes * random.pick(SKEWS)) : bytes;
+  }
 }
 
 export interface WorkerOptions extends Manner {
   readonly prefetch?: number;
   /** The time for each job. Prefetched jobs wait for their turn. */
   readonly thinkMs?: number;
+  /** It has one thread, and reads nothing during a job. */
+  readonly isBlocking?: boolean;
+  /** A lost connection would lose its jobs, so it must begin after the healing. */
+  readonly isAutoAck?: boolean;
+  /** It keeps its first jobs without an acknowledgement, and works on the later ones. */
+  readonly keptCount?: number;
   /** It begins only when it has this many jobs. */
   readonly batchCount?: number;
   readonly outcomeOf?: (job: Job) => 'ack' | 'requeue' | 'reject';
@@ -192,7 +233,9 @@ export class Worker extends Tenant<WorkerOptions> {
         this.held.push({ tag, job: this.world.jobs.onDelivery(this.queue, client, body, isRedelivered) });
         this.next();
       });
-    client.consume(this.queue.name, this.options.prefetch ?? 2);
+    const { prefetch = 2, isBlocking, isAutoAck } = this.options;
+    if (isBlocking) client.socket.readBytesMax = READ_BYTES;
+    client.consume(this.queue.name, prefetch, isAutoAck);
   }
 
   protected override onLost(): void {
@@ -210,16 +253,18 @@ export class Worker extends Tenant<WorkerOptions> {
 
   private next(): void {
     const { world, client, held } = this;
-    const { results } = this.options;
-    const { thinkMs = 1, batchCount = 1, outcomeOf } = world.isDraining ? {} : this.options;
-    if (this.batchLeft === 0 && held.length >= batchCount) this.batchLeft = batchCount;
+    const { results, isAutoAck } = this.options;
+    const { thinkMs = 1, batchCount = 1, keptCount = 0, isBlocking, outcomeOf } = world.isDraining ? {} : this.options;
+    if (this.batchLeft === 0 && held.length >= keptCount + batchCount) this.batchLeft = batchCount;
     if (this.step !== null || this.batchLeft === 0) return;
     const step = {};
     this.step = step;
+    if (isBlocking) client!.socket.readBytesPerMs = 0;
     const settle = (): void => {
-      const { tag, job } = held.shift()!;
+      const { tag, job } = held.splice(keptCount, 1)[0]!;
       const how = outcomeOf?.(job) ?? 'ack';
-      client!.settle(tag, how);
+      if (!isAutoAck) client!.settle(tag, how);
+      if (isBlocking) this.readQuickly();
       world.jobs.onSettled(job, this.queue, how);
       this.step = null;
       this.batchLeft--;
@@ -254,13 +299,29 @@ export class Purger extends Tenant {
   }
 }
 
+export interface CallerOptions extends Manner {
+  /** The replies that must have arrived at the end of the life. Absent: they may be lost. */
+  readonly replyCount?: number;
+}
+
 /** Sends one request to its queue, for which a `Responder` sends many direct replies. */
-export class Caller extends Tenant {
+export class Caller extends Tenant<CallerOptions> {
   private hasCalled = false;
 
   protected onOpen(client: SimAmqpClient): void {
     if (this.hasCalled) return;
     this.hasCalled = true;
+    let { replyCount = 0 } = this.options;
+    if (replyCount > 0) {
+      const answered = this.ask({
+        what: 'call',
+        queue: this.queue,
+        isOwed: 'no',
+        patienceMs: PATIENCE_MS,
+        waitedMs: 0,
+      });
+      client.onDelivery = () => --replyCount === 0 && answered();
+    }
     client.consume(REPLY_NAME, 0, true);
     client.publish(this.queue.name, { body: 'request', headers: {}, priority: 0, replyTo: REPLY_NAME });
   }
@@ -270,7 +331,7 @@ export class Responder extends Tenant<Manner & { readonly count: number; readonl
   protected onOpen(client: SimAmqpClient): void {
     const reply = { body: 'r'.repeat(this.options.bytes), headers: {}, priority: 0 };
     const send = (address: string, count: number): void => {
-      if (count > 0 && !this.world.isDraining) client.publish(address, reply, () => send(address, count - 1));
+      if (count > 0) client.publish(address, reply, () => send(address, count - 1));
     };
     client.onDelivery = (_tag, _body, _isRedelivered, replyTo) => send(replyTo!, this.options.count);
     client.consume(this.queue.name, 0, true);

@@ -6,7 +6,7 @@ import type { BrokerPart, BrokerPartOptions } from '../support/broker-part.ts';
 import { BrokerWorld } from '../support/broker-world.ts';
 import { QUORUM } from '../support/sim-backlog.ts';
 import type { SimNode } from '../support/sim-node.ts';
-import { BYSTANDER, JobLedger, type JobQueue } from './job-ledger.ts';
+import { BYSTANDER, isFair, JobLedger, type JobQueue, PRIORITY_MAX } from './job-ledger.ts';
 import { SimDrive } from './sim-drive.ts';
 import { SimHost } from './sim-host.ts';
 import type { Sizes } from './sizes.ts';
@@ -30,6 +30,10 @@ export class WaitWorld extends BrokerWorld {
   isDraining = false;
   /** Gives the fair queues that are planned a concurrency of 1. */
   hasSingleSlots = false;
+  /** Gives priorities to the queues that are planned, except for fair ones, and to their jobs. */
+  hasPriorities = false;
+  /** Makes most jobs of a series smaller than planned, and a few much larger. */
+  isSkewed = false;
   private readonly hosts = new Map<SimNode, SimHost>();
   private readonly drives = new Map<SimNode, SimDrive>();
   private readonly commands: Command[] = [putVhost({ name: BYSTANDER })];
@@ -83,12 +87,14 @@ export class WaitWorld extends BrokerWorld {
   addQueue(name: string, policy: JobQueue['policy'] = {}, vhost = '/'): JobQueue {
     const { replicas } = this;
     const stored = { quorum: { 'delivery-limit': -1 }, mirrored: { 'ha-mode': 'all' }, single: {} }[replicas];
-    const slots = this.hasSingleSlots && policy['message-group-order'] === 'fair' && { 'message-group-concurrency': 1 };
+    const slots = this.hasSingleSlots && isFair(policy) && { 'message-group-concurrency': 1 };
     const queue: JobQueue = {
       ...QUORUM,
       vhost,
       name: `${name}-${this.queues.length}`,
       type: replicas === 'quorum' ? 'quorum' : 'classic',
+      arguments:
+        this.hasPriorities && replicas !== 'quorum' && !isFair(policy) ? [['x-max-priority', PRIORITY_MAX]] : [],
       policy: { 'queue-leader-locator': 'client-local', ...stored, ...slots, ...policy },
       targets: [],
       workers: [],
