@@ -240,7 +240,7 @@ export const HABITS = {
   /** Many groups have had their job of this hour, and new ones come. */
   'resting-groups': {
     fills: null,
-    limits: ['sharedBytesMax', 'restsMax'],
+    limits: ['sharedBytesMax', 'ownAsideMax', 'restsMax'],
     nodeCount: 3,
     plan: (world, _random, isShort) => void hourlyCustomers(world, 60, isShort),
   },
@@ -270,7 +270,7 @@ export const HABITS = {
   /** A few groups have a backlog, and their jobs fail once or twice. */
   'short-retries': {
     fills: null,
-    limits: ['sharedBytesMax'],
+    limits: ['sharedBytesMax', 'ownAsideMax'],
     plan(world, random) {
       const queue = world.addQueue('jobs', { ...FAIR, 'delayed-retry-type': 'all', 'delayed-retry-min': 100 });
       new Producer(world, queue, { ...MANY, keyOf: () => `${random.below(4)}` });
@@ -291,7 +291,7 @@ export const HABITS = {
   /** Workers keep many jobs. The worker of the bystander acknowledges in batches. */
   batches: {
     fills: null,
-    limits: ['sharedBytesMax'],
+    limits: ['sharedBytesMax', 'ownAsideMax'],
     bystanderCount: 2,
     nodeCount: 1,
     plan(world) {
@@ -306,7 +306,7 @@ export const HABITS = {
   /** An import has more keys than a queue can keep, and ends with duplicates. */
   'many-keys': {
     fills: null,
-    limits: ['sharedBytesMax', 'keysMax'],
+    limits: ['sharedBytesMax', 'ownAsideMax', 'keysMax'],
     plan(world) {
       const queue = world.addQueue('keyed', DEDUPLICATED);
       new Producer(world, queue, { ...MANY, keyOf: (index) => String(Math.min(index, 100)) });
