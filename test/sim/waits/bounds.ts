@@ -23,6 +23,13 @@ const owedOf = ({ jobs }: JobQueue): Job[] => [...jobs].filter(({ isConfirmed })
 const readFactorOf = ({ bytes }: Job): number => (bytes > 64 * KIB ? 3 : 1);
 const text = (bytes: number): string => `${Math.round(bytes / KIB)} KiB`;
 
+/** The size of the dead letters without a target that a node may keep: as many as a length limit and its disk allow. */
+function abandonedBytesMax({ queues, sizes }: WaitWorld): number {
+  const largestOf = ({ abandoned, policy }: JobQueue): Job[] =>
+    [...abandoned].sort((a, b) => b.bytes - a.bytes).slice(0, Number(policy['max-length'] ?? Infinity));
+  return Math.min(sumOf(queues.flatMap(largestOf), sizeOf), sizes.diskBytes);
+}
+
 export function checkBounds(world: WaitWorld): void {
   const { jobs, queues, sizes, ledger } = world;
   const faultsOf = ({ sentAtMs, doneAtMs }: Job): number =>
@@ -41,7 +48,7 @@ export function checkBounds(world: WaitWorld): void {
       ['memory', BASE_BYTES + peakBytes, sizes.memoryBytes / WATERMARK_SHARE],
       ['reads', drive.readBytes, TRAFFIC_FACTOR * readBytes + SLACK_BYTES],
       ['writes', drive.writtenBytes, TRAFFIC_FACTOR * trafficBytes + SLACK_BYTES],
-      ['disk space', drive.usedBytes, SPACE_FACTOR * liveBytes + SLACK_BYTES],
+      ['disk space', drive.usedBytes, SPACE_FACTOR * liveBytes + abandonedBytesMax(world) + SLACK_BYTES],
     ] as const) {
       const finding = `growth: ${part.process.machine.name} has used ${text(bytes)} of ${what}, instead of at most ${text(bytesMax)}`;
       if (bytes > bytesMax) jobs.standstills.getOrInsert(what, finding);
@@ -68,6 +75,8 @@ export function leftOver(world: WaitWorld): readonly string[] {
   if (owed.length > 0) return owed.map((queue) => `${owedOf(queue).length} jobs of ${queue.name} are stuck or lost`);
   const requests = [...world.jobs.requests].map(({ what, queue }) => `a ${what} for ${queue.name} has no answer`);
   if (requests.length > 0) return [...new Set(requests)];
+  const abandonedBytes = abandonedBytesMax(world);
+  const cachedBytes = Math.min(abandonedBytes, world.sizes.windowsBytesMax);
   return world.servingHosts.flatMap((host) => {
     const { part, drive } = host;
     const { reason } = part.broker!.alarms;
@@ -75,8 +84,8 @@ export function leftOver(world: WaitWorld): readonly string[] {
     const keptBytesMax = 2 * SLACK_BYTES + READ_BYTES * host.sockets.filter(({ isDestroyed }) => !isDestroyed).length;
     return [
       ...(reason === null ? [] : [`is ${reason}`]),
-      ...(host.keptBytes > keptBytesMax ? [`keeps ${text(host.keptBytes)} in memory`] : []),
-      ...(drive.usedBytes > SLACK_BYTES ? [`keeps ${text(drive.usedBytes)} on disk`] : []),
+      ...(host.keptBytes > keptBytesMax + cachedBytes ? [`keeps ${text(host.keptBytes)} in memory`] : []),
+      ...(drive.usedBytes > SLACK_BYTES + abandonedBytes ? [`keeps ${text(drive.usedBytes)} on disk`] : []),
     ].map((what) => `${part.process.machine.name} ${what}`);
   });
 }

@@ -7,7 +7,7 @@
 import { ENTRY_BYTES } from '../../../node/broker/base/limits.ts';
 import { type Habit, served, times } from './habit.ts';
 import { BYSTANDER, HOUR_MS } from './job-ledger.ts';
-import { JOB_BYTES, KIB, MIB } from './sizes.ts';
+import { JOB_BYTES, KIB, MIB, SMALL_DISK_BYTES } from './sizes.ts';
 import { Caller, Producer, Responder, Worker } from './tenants.ts';
 import type { WaitWorld } from './wait-world.ts';
 
@@ -119,6 +119,28 @@ export const HONEST_HABITS = {
       const queue = world.addQueue('uploads');
       const how = { bytes: LARGE_JOB_BYTES, count: 4, unconfirmedMax: 3, afterHealingMs: 0 };
       times(6, () => new Producer(world, queue, how));
+    },
+  },
+  /** Jobs are rejected or expire, and their dead-letter exchange is missing or has no bindings. They would fill the disk. */
+  'letters-to-nowhere': {
+    fills: 'disk',
+    plan(world, random) {
+      const limit = random.oneIn(2) && { 'max-length': 6 + random.below(10) };
+      const nowhere = (name: string, policy: object) => {
+        const exchange = random.oneIn(2) ? 'missing' : world.addExchange(`unbound-${name}`);
+        return world.addQueue(name, { 'dead-letter-exchange': exchange, ...limit, ...policy });
+      };
+      const rejected = nowhere('rejected', { overflow: 'reject-publish' });
+      new Worker(world, rejected, { outcomeOf: () => 'reject' });
+      const how = { bytes: JOB_BYTES, everyMs: 100, patienceMs: 5000 };
+      for (const queue of [rejected, nowhere('expired', { 'message-ttl': 200 + random.below(300) })]) {
+        new Producer(world, queue, { ...how, count: 20 });
+        new Producer(world, queue, {
+          ...how,
+          count: Math.ceil((0.75 * SMALL_DISK_BYTES) / JOB_BYTES),
+          afterHealingMs: 0,
+        });
+      }
     },
   },
 } satisfies Record<string, Habit>;

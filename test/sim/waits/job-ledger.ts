@@ -8,8 +8,9 @@
  * - No bystander waits: every publish of the other vhost is answered, and so is every purge.
  * - No starvation: a dead letter is delivered before the jobs that clients send much later, unless their priority is higher.
  *
- * No client that reads is closed, and only a queue with a length limit refuses a job. If foreign files have filled a disk,
- * publishes and dead letters may wait. Violations of all this are `standstills`.
+ * No client that reads is closed, and only a queue with a length limit refuses a job. Dead letters that lead nowhere take
+ * none of its room. If foreign files have filled a disk, publishes and dead letters may wait. Violations of all this are
+ * `standstills`.
  *
  * Other violations fail the life at once: a changed body, a repetition without a mark or without a fault, a wrong order,
  * and a delivery that comes before its time, or too early for the rate of its group.
@@ -37,6 +38,8 @@ export interface JobQueue extends QueuePlan {
   readonly workers: { readonly isIdle: boolean; readonly held: readonly { readonly job: Job }[] }[];
   /** The jobs that were sent to it, or that will reach it as dead letters, until they are done. */
   readonly jobs: Set<Job>;
+  /** Its dead letters that have no target. The queue may keep them, or drop them. */
+  readonly abandoned: Set<Job>;
   /** The groups that may rest, or have a delayed job, for an hour. */
   readonly pausedKeys: Set<string>;
   /** By key: the first confirmed job that a group with a rate has got. */
@@ -66,7 +69,7 @@ export interface Job extends JobShape {
   /** A rejection may be lost, so the former queues may deliver it too. */
   readonly visited: Set<JobQueue>;
   isConfirmed: boolean;
-  /** `done`: acknowledged, refused or purged. */
+  /** `done`: acknowledged, refused, purged or abandoned. */
   state: 'waiting' | 'held' | 'done';
   deathCount: number;
   deliveryCount: number;
@@ -95,6 +98,11 @@ const hasSingleSlots = ({ policy }: JobQueue): boolean => policy['message-group-
 /** In a fair queue, a group with several slots has no order. */
 const hasOrder = (queue: JobQueue): boolean => !isFair(queue.policy) || hasSingleSlots(queue);
 const hasLongRetries = ({ policy }: JobQueue): boolean => policy['delayed-retry-min'] === HOUR_MS;
+
+/** A length limit excuses any refusal, unless the queue has abandoned letters and far fewer jobs than that limit. */
+function mayBeFull({ policy, jobs, abandoned }: JobQueue): boolean {
+  return 'max-length' in policy && (abandoned.size === 0 || 2 * jobs.size >= Number(policy['max-length']));
+}
 
 export class JobLedger {
   /** By the id of the message. */
@@ -164,9 +172,14 @@ export class JobLedger {
     Object.assign(job, { queue, state: 'waiting', dueAtMs: this.world.nowMs + delayMs, idleMs: 0 });
   }
 
-  private die(job: Job, { targets }: JobQueue, delayMs: number): void {
+  private die(job: Job, { targets, abandoned }: JobQueue, delayMs: number): void {
     job.deathCount++;
-    this.enter(job, targets.find(({ name }) => name === job.key) ?? targets[0]!, delayMs);
+    const target = targets.find(({ name }) => name === job.key) ?? targets[0];
+    if (target !== undefined) this.enter(job, target, delayMs);
+    else {
+      abandoned.add(job);
+      this.finish(job);
+    }
   }
 
   onAnswer(jobs: readonly Job[], queue: JobQueue, isConfirmed: boolean): void {
@@ -177,11 +190,11 @@ export class JobLedger {
       job.dueAtMs += this.world.nowMs - job.sentAtMs;
       if (!isConfirmed) this.finish(job);
     }
-    const isExcused = queue.policy['max-length'] !== undefined || jobs[0]!.sentAtMs < this.healedAtMs;
+    const isExcused = mayBeFull(queue) || jobs[0]!.sentAtMs < this.healedAtMs;
     if (isConfirmed || isExcused) return;
     const isDuplicate =
       'message-deduplication' in queue.policy && [...queue.jobs].some(({ key }) => key === jobs[0]!.key);
-    if (!isDuplicate) this.report('refusal', queue, 'has no length limit, but refuses a new job');
+    if (!isDuplicate) this.report('refusal', queue, 'is not full, but refuses a new job');
   }
 
   /** @param consumer the connection that has got it */

@@ -99,6 +99,7 @@ export class WaitWorld extends BrokerWorld {
       targets: [],
       workers: [],
       jobs: new Set(),
+      abandoned: new Set(),
       pausedKeys: new Set(),
       served: new Map(),
     };
@@ -107,9 +108,14 @@ export class WaitWorld extends BrokerWorld {
     return queue;
   }
 
-  addFanout(queues: readonly JobQueue[]): NonNullable<Publishing['fanout']> {
-    const name = `to-${queues[0]!.name}`;
+  /** Plans a fanout exchange without bindings, and returns its name. */
+  addExchange(name: string): string {
     this.commands.push({ type: 'declare-exchange', exchange: exchange({ name, type: 'fanout' }) });
+    return name;
+  }
+
+  addFanout(queues: readonly JobQueue[]): NonNullable<Publishing['fanout']> {
+    const name = this.addExchange(`to-${queues[0]!.name}`);
     for (const queue of queues)
       this.commands.push({ type: 'declare-binding', binding: binding({ source: name, destination: queue.name }) });
     return { name, queues };
