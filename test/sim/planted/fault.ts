@@ -1,6 +1,7 @@
 /**
  * The type of a planted fault: a rule of the cluster, and a text replacement in a source file that breaks the rule.
  */
+import type { HabitName } from '../waits/habits.ts';
 
 /** The fastest check that must detect the broken rule. */
 export type Catcher =
@@ -21,6 +22,8 @@ export type Catcher =
         | 'tasks'
         | 'troubles';
     }
+  /** Lives of the scenario `waits` with this habit. */
+  | { readonly habit: HabitName }
   /** Walks of the replication model in this configuration: `test/cluster/replication/walk-main`. */
   | { readonly walks: string }
   /** A test below test/. Used for rules that rarely matter in random lives. */

@@ -32,7 +32,9 @@ const file = (name: string): string => fileURLToPath(new URL(name, import.meta.u
 
 function argumentsOf(by: Catcher): readonly string[] {
   if ('test' in by) return ['--test', '--test-reporter=tap', file(`../../${by.test}`)];
-  if ('lives' in by) return [file('../main.ts'), '--scenario', by.lives, '--seeds', values.tries, '--until-failure'];
+  const lives = [file('../main.ts'), '--seeds', values.tries, '--until-failure'];
+  if ('lives' in by) return [...lives, '--scenario', by.lives];
+  if ('habit' in by) return [...lives, '--habit', by.habit];
   const walks = file('../../cluster/replication/walk-main.ts');
   return [walks, '--only', by.walks, '--walks', values.tries, '--failures', '1'];
 }
@@ -59,7 +61,7 @@ function noticedBy(number: number, by: Catcher): string | null {
   }
   const found = /^\S+ (?:seed )?(\d+): (.{0,120})/m.exec(stdout);
   if (found === null) return violation ?? null; // a violation inside a promise ends the process
-  return `${found[1]} ${'lives' in by ? 'lives' : 'walks'}: ${found[2]}`;
+  return `${found[1]} ${'walks' in by ? 'walks' : 'lives'}: ${found[2]}`;
 }
 
 const random = new Random(Number(values.seed));

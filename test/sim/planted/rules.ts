@@ -15,6 +15,7 @@ import { LINK_FAULTS } from './link-faults.ts';
 import { LOG_FAULTS } from './log-faults.ts';
 import { RECORD_FAULTS } from './record-faults.ts';
 import { TASK_FAULTS } from './task-faults.ts';
+import { WAIT_FAULTS } from './wait-faults.ts';
 
 export const PLANTED: readonly PlantedFault[] = [
   ...LOG_FAULTS,
@@ -26,4 +27,5 @@ export const PLANTED: readonly PlantedFault[] = [
   ...LINK_FAULTS,
   ...DAMAGE_FAULTS,
   ...TASK_FAULTS,
+  ...WAIT_FAULTS,
 ];
