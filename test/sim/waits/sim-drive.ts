@@ -113,8 +113,6 @@ class SimReserve extends Reserve {
     super('', async () => drive.freeBytes, RESERVE_BYTES);
     this.drive = drive;
     this.process = process;
-    // This private method opens a real file, which would take another simulated time in each run.
-    Object.assign(this, { hasZeros: async () => false });
   }
 
   override everySecond(run: () => void): () => void {
