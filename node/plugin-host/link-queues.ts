@@ -23,6 +23,8 @@ export interface LinkQueue extends api.OwnQueueUse {
   /** See `Definitions.keptClusterName`. */
   readonly keptClusterName: string | null;
   readonly source: Required<api.TaskSource>;
+  /** Of the cluster that has the queue. Null if that broker does not tell it. */
+  readonly clusterId: string | null;
   readonly login: api.BrokerOptions;
   /** Present while the queue has no link: since when it has had a consumer at every check, or at none. */
   readonly idle?: { readonly sinceMs: number; readonly isConsumed: boolean };

@@ -21,6 +21,7 @@ import { globalParameters, vhostParameters } from '../parameters/stored-paramete
 import { type PlainObject, permissionJson, policyJson, topicPermissionJson, userJson, vhostJson } from '../records.ts';
 import { namedVhostLimits } from '../vhosts/limits.ts';
 import type { Json } from './document.ts';
+import { type LeftObjects, leftObjects } from './left-objects.ts';
 import { LINK_QUEUE_NAMES, linkQueueNames } from './link-queue-names.ts';
 
 const ROWS_PER_PIECE = 250;
@@ -65,7 +66,7 @@ export function sectionsOf(view: MetadataView, { vhost, isForBackup = false }: E
     section('topic_permissions', view.rows('topicPermissions'), topicPermissionJson),
     section('global_parameters', globalParameters(view), (row) => row),
   ];
-  const topology = new DurableTopology(isForBackup);
+  const topology = new DurableTopology(isForBackup, leftObjects(view));
   const groupRows = [...view.rows('queues')].filter((row) => row.groups && isExported(row)).flatMap(groupsJson);
   const linkRows = isForBackup ? [] : linkQueueNames(view);
   return [
@@ -139,17 +140,21 @@ function vhostWithLimits(row: VhostDefinition): PlainObject {
 
 /** Formats durable objects and returns null for the others. Queues and exchanges must come before the bindings. */
 class DurableTopology {
+  /** The objects whose bindings are written. */
   private readonly names = { queue: new Set<string>(), exchange: new Set<string>() };
   private readonly isForBackup: boolean;
+  private readonly left: LeftObjects;
 
-  constructor(isForBackup: boolean) {
+  constructor(isForBackup: boolean, left: LeftObjects) {
     this.isForBackup = isForBackup;
+    this.left = left;
   }
 
   queueJson(row: QueueDefinition): Json | null {
     if (!isExported(row)) return null;
     const { name, vhost, type } = row;
-    this.names.queue.add(groupKey(vhost, name));
+    const key = groupKey(vhost, name);
+    if (!this.left.queues.has(key)) this.names.queue.add(key);
     return {
       name,
       vhost,
@@ -162,8 +167,9 @@ class DurableTopology {
 
   exchangeJson(row: ExchangeDefinition): Json | null {
     const { name, vhost, type } = row;
-    if (!row.isDurable || name === '') return null;
-    this.names.exchange.add(groupKey(vhost, name));
+    const key = groupKey(vhost, name);
+    if (!row.isDurable || name === '' || this.left.exchanges.has(key)) return null;
+    this.names.exchange.add(key);
     // A plugin or setting that has created its exchange may be off during the restore.
     const isOptional = name.startsWith('amq.rabbitmq.') && !PREDECLARED_EXCHANGES.some((known) => known.name === name);
     if (name.startsWith('amq.') && !(isOptional && this.isForBackup)) return null;

@@ -43,10 +43,11 @@ export async function watchLeftQueue(run: TaskRun, id: string): Promise<void> {
     run.gauge('messages', () => messages);
     run.after(restMs > 0 ? Math.min(pauseMs, restMs) : pauseMs, () => check(Math.min(2 * pauseMs, PAUSE_MS_MAX)));
   };
-  await new Promise<void>((resolve) => run.after(PAUSE_MS_MIN, resolve));
   await run.whenOwner();
   // The hour also passes while the broker cannot be reached.
   if (state.value?.idle === undefined) await setIdle(false);
+  await new Promise<void>((resolve) => run.after(PAUSE_MS_MIN, resolve));
+  await run.whenOwner();
   await check(PAUSE_MS_MIN);
 }
 

@@ -88,12 +88,14 @@ export async function useOwnQueue(
   if (plugin === null) throw new Error('useOwnQueue: expected a task of a planner');
   const { metadata } = run.context;
   const source = { uri: parseUri(login.uris[0]!).shown, vhost: broker.vhost, queue };
-  const id = linkQueueId(run, broker.clusterId ?? source.uri, broker.vhost, queue);
+  const { clusterId } = broker;
+  const id = linkQueueId(run, clusterId ?? source.uri, broker.vhost, queue);
   const state = linkQueueState(metadata, id);
   if (use === null) return state.value === null ? undefined : state.delete();
 
   const keptClusterName = LinkState.keptNameOf(metadata, run).value;
-  const record: LinkQueue = { ...use, id, plugin, link: { kind, vhost, name }, keptClusterName, source, login };
+  const link = { kind, vhost, name };
+  const record: LinkQueue = { ...use, id, plugin, link, keptClusterName, source, clusterId, login };
   const store = async (value: LinkQueue): Promise<void> => {
     if (JSON.stringify(value) !== JSON.stringify(state.value)) await run.whileRunning(state.store(value));
   };

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { after, type TestContext, test } from 'node:test';
 import { eventually } from '../../support/wait-for.ts';
 import { numbers } from '../shovel/support.ts';
-import { LINKS, queuesOf } from './left-queues.ts';
-import { Site, startBroker } from './support.ts';
+import { findingOf, LINKS, queuesOf } from './left-queues.ts';
+import { NEWS, Site, startBroker } from './support.ts';
 
 const far = await startBroker({ after }, 'far');
 
@@ -66,6 +66,24 @@ for (const [kind, link] of Object.entries(LINKS)) {
     await eventually(['running'], async () => (await copy.admin.tasks.list()).map(({ state }) => state));
     await up.publish(numbers(4));
     for (const site of [down, copy.site]) await site.expect('q', numbers(4));
+  });
+
+  test(`${kind}: an export has the queue of an ended link without its bindings, however the link has addressed it`, async (t) => {
+    const first = await startBroker(t, 'old');
+    const addresses = { short: 'amqp:///short', full: `${first.amqpUrl}/full`, used: 'amqp:///used' };
+    for (const [vhost, uri] of Object.entries(addresses)) {
+      const [up, down] = [await Site.open(t, first, vhost), await Site.open(t, first, `to-${vhost}`)];
+      await down.bind('q', '#');
+      await link.set(down, uri);
+      if (vhost !== 'used') {
+        await link.remove(down);
+        await up.publish(['a']);
+        await findingOf(down, /1 message/);
+      }
+      const { queues, bindings } = await first.api.ok('GET', `/api/definitions/${vhost}`);
+      const isBound = bindings.some(({ source }: { source: string }) => source === NEWS);
+      assert.deepEqual([queues.length, isBound], [1, vhost === 'used'], vhost);
+    }
   });
 }
 
