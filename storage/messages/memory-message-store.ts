@@ -31,6 +31,7 @@ export interface LeftMessages {
 
 export class MemoryMessageStore implements MessageStore, Flushable {
   readonly turnStage = TurnStage.stores;
+  readonly isInMemory = true;
   isDirty = false;
   unwrittenBytes = 0;
   private readonly turn: TurnQueue;

@@ -211,6 +211,8 @@ export interface MessageStore {
   hurry(): void;
   /** Bytes passed to the store that are not on disk yet. Publishers are slowed down when this grows. */
   readonly unwrittenBytes: number;
+  /** True if stored messages still take memory. */
+  readonly isInMemory?: boolean | undefined;
   /** Returns about how much space the messages of a queue take, with either kind of log. Absent in memory, like `reclaimer`. */
   bytesOf?(queueId: number): number;
   /** Returns about how much space a persistent body takes in this many queues. */

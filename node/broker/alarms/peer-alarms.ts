@@ -162,12 +162,16 @@ export class PeerAlarms implements DeadlineItem {
     return fitting.length >= Math.max(2, minInSync);
   }
 
-  /** Returns whether a disk that stores a queue has its alarm, or less than a quarter of the limit left before it. */
+  /**
+   * Returns whether a disk that stores a queue has its alarm, or less than a quarter of the limit left before it. The memory
+   * alarm of another ram node counts as that of a disk.
+   */
   isDiskShort(queue: Queue): boolean {
     const { leader, replication } = queue.definition;
     return (replication?.inSync ?? [leader]).some((nodeId) => {
       const node = this.nodes.get(nodeId);
-      return node !== undefined && (node.disk || (node.room()?.bytes ?? Infinity) < this.diskLimitBytes / 4);
+      if (node === undefined) return false;
+      return node.disk || (node.isRam && node.memory) || (node.room()?.bytes ?? Infinity) < this.diskLimitBytes / 4;
     });
   }
 

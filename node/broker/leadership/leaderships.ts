@@ -122,6 +122,7 @@ export class Leaderships implements LeadershipListener {
     const log = new ReplicatedQueueLog(leader, queues.turn, this.addresses);
     const store: QueueContext['store'] = {
       open: (_queueId, _epoch, listener) => log.open(listener),
+      isInMemory: queues.store.isInMemory,
       get unwrittenBytes() {
         return Math.max(log.publishes.uncommittedBytes, queues.store.unwrittenBytes);
       },

@@ -165,7 +165,7 @@ export interface QueueContext extends PagerContext, ShareContext {
   /** The clock that decides when messages expire. */
   readonly messageTime: MessageTime;
   readonly turn: TurnQueue;
-  readonly store: Pick<MessageStore, 'open' | 'unwrittenBytes'>;
+  readonly store: Pick<MessageStore, 'open' | 'unwrittenBytes' | 'isInMemory'>;
   readonly streams: Pick<SegmentStore, 'unwrittenBytes' | 'recycle'>;
   /** Limits the deliveries and dead letters of a replicated queue. */
   readonly deliveryBound?: DeliveryBound;

@@ -161,10 +161,18 @@ for (const lack of ['a route', 'room']) {
 
   test(`letters that lack ${lack} take at most half of the memory that cannot be read again`, async () => {
     const [shop, source] = await stranding({}, new Shop({ sharedBytesMax: 200_000 }));
-    for (let i = 0; i < 20; i++) shop.expire(100);
+    Object.assign(shop.world.context!.store, { isInMemory: false });
+    for (let i = 0; i < 30; i++) shop.expire(100, 2, 'source', 1000);
     const { waiting, lost } = fateOf(source);
-    assert.ok(waiting > 1000 && lost > 0 && waiting + lost === 2000, `${waiting} wait`);
+    assert.ok(waiting > 1000 && lost > 0 && waiting + lost === 3000, `${waiting} wait`);
     assert.ok(shop.world.broker.shares.bytes < 110_000);
+  });
+
+  test(`on a node without a disk, that includes the contents of letters that lack ${lack}`, async () => {
+    const [shop, source] = await stranding({}, new Shop({ sharedBytesMax: 2_000_000 }));
+    for (let i = 0; i < 100; i++) shop.expire(5, 2, 'source', 10_000);
+    const { waiting, lost } = fateOf(source);
+    assert.ok(waiting > 90 && waiting < 110 && waiting + lost === 500, `${waiting} wait`);
   });
 
   test(`at-most-once drops the waiting letters that lack ${lack}`, async () => {
@@ -254,4 +262,8 @@ test('the disk of another node is short for a queue only while it has a replica 
     return peerAlarms.isDiskShort(Object.create(source, { definition: { value: { replication } } }));
   };
   assert.deepEqual([isShort(), isShort('other')], [false, true]);
+  for (const kind of ['disc', 'ram'] as const) {
+    peerAlarms.set({ nodeId: kind, name: kind, kind }, { memory: true, disk: false });
+    assert.equal(isShort(kind), kind === 'ram', 'the memory of a ram node takes the place of its disk');
+  }
 });

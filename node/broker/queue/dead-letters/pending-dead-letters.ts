@@ -12,6 +12,7 @@
 
 import { LazyMap } from '../../../../proto/base/collections/lazy-map.ts';
 import { invariant } from '../../../../proto/base/invariant.ts';
+import { MESSAGE_OVERHEAD_BYTES } from '../../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
 import type { QueueLog } from '../../../../storage/messages/message-store.ts';
 import { ENTRY_BYTES, type Limits } from '../../base/limits.ts';
@@ -119,7 +120,13 @@ export class PendingDeadLetters implements DeadLetterSink, LetterSender {
   }
 
   get memoryBytes(): number {
-    return bytesOfHeld(this.heldCount);
+    const { count, bytes } = this.stranded;
+    return bytesOfHeld(this.heldCount) + this.bytesOfContents(count, bytes);
+  }
+
+  /** Returns the memory that the contents of stranded letters keep. */
+  private bytesOfContents(count: number, bodyBytes: number): number {
+    return this.context.store.isInMemory === true ? count * MESSAGE_OVERHEAD_BYTES + bodyBytes : 0;
   }
 
   get stranded(): LetterSums {
@@ -133,7 +140,8 @@ export class PendingDeadLetters implements DeadLetterSink, LetterSender {
   shortageFor(count: number, bytes: number): 'length' | 'memory' | null {
     if (this.owner.eviction.limits.isOver(count, bytes)) return 'length';
     const { shares } = this.context;
-    const isNearlyEmpty = bytesOfHeld(count) <= this.limits.ownAsideMax * ENTRY_BYTES;
+    const isNearlyEmpty =
+      bytesOfHeld(count) + this.bytesOfContents(count, bytes) <= this.limits.ownAsideMax * ENTRY_BYTES;
     return count <= MARKED_COUNT_MAX && (isNearlyEmpty || shares.bytes < shares.roomBytes) ? null : 'memory';
   }
 
