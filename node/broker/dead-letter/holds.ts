@@ -198,7 +198,9 @@ export class Holds {
     const routes = owner.routes();
     const isChanged = ROUTE_FIELDS.some((field) => routes[field] !== last.routes[field]);
     const isDue = isChanged || (routes.generation !== null && nowMs >= last.atMs + UNCHANGED_RETRY_MS);
-    if (!owner.isShedding && !(isDue && nowMs >= this.restsUntilMs)) return null;
+    // The first route usually follows the declaration of its exchange, and need not wait for the rest after that round.
+    const isFirstRoute = last.routes.generation === null && routes.generation !== null;
+    if (!owner.isShedding && !isFirstRoute && !(isDue && nowMs >= this.restsUntilMs)) return null;
     this.last = { atMs: nowMs, routes };
     this.round = this.unrouted;
     this.round.room = Number.POSITIVE_INFINITY;

@@ -250,6 +250,20 @@ test('letters that cannot have a route are not read again, whatever else is decl
   }
 });
 
+test('the first binding brings the letters at once, although the declaration of its exchange has caused a slow round', async () => {
+  const shop = new Shop();
+  await shop.source(USUAL);
+  shop.expire(500);
+  await unbound(shop);
+  const { clock, broker } = shop.world;
+  clock.nowMs += RETRY_MS;
+  broker.advance(clock.nowMs); // begins the round
+  shop.pass(500);
+  await shop.route();
+  shop.retry();
+  assert.deepEqual(shop.takeBodies(shop.live('target')), numbers(500));
+});
+
 test('the disk of another node is short for a queue only while it has a replica in sync', async () => {
   const shop = new Shop();
   const source = await shop.source(USUAL);
