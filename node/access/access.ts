@@ -87,6 +87,8 @@ export interface Rights {
     /** The topic with slashes from which the key is derived. Variables then match only its whole levels. */
     topic?: string | null,
   ): boolean;
+  /** Present for a token. False if it has no scope with a routing key to read this exchange, and so withholds no topic. */
+  namesTopics?(vhost: string, exchange: string): boolean;
   /** Present if another server decides. It does not announce a change, so the rights of consumers are asked for again. */
   readonly guards?: ReadGuards | undefined;
   /** True if a token or a login server decides. These rights are unknown while their client is away. */

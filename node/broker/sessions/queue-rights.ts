@@ -94,6 +94,7 @@ export function bindingRefusal(
 function withheldTopicRefusal({ topology }: RightsContext, identity: Identity, read: ReadTopic): Refusal | null {
   const exchange = topology.vhosts.get(identity.vhost)?.exchanges.get(read.source);
   if (exchange?.hasTopicPermissions !== true) return null;
+  if (identity.rights.namesTopics?.(identity.vhost, read.source) === false) return null;
   const refusal = permissionRefusal(identity, 'read', 'exchange', read.source);
   if (refusal !== null) return refusal.kind === 'access-refused' ? null : refusal;
   return topicRefusal(identity, 'read', exchange, read.routingKey);

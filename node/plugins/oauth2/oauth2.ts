@@ -159,6 +159,10 @@ class TokenRights implements Rights {
     return this.isValid && this.token.scopes.allows(vhost, kind, exchange, routingKey, topic);
   }
 
+  namesTopics(vhost: string, exchange: string): boolean {
+    return this.token.scopes.namesTopics(vhost, exchange);
+  }
+
   async renew(secret: string): Promise<string | null> {
     clearTimeout(this.retry);
     const count = ++this.renewalCount;

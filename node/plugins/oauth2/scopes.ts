@@ -46,6 +46,13 @@ export class Scopes {
     return this.permissions.some((permission) => permission.vhost.matches(vhost, vhost));
   }
 
+  namesTopics(vhost: string, exchange: string): boolean {
+    return this.permissions.some(
+      ({ kind, vhost: vhosts, name, routingKey }) =>
+        kind === 'read' && routingKey !== null && vhosts.matches(vhost, vhost) && name.matches(exchange, vhost),
+    );
+  }
+
   /**
    * @param routingKey null if the question is not about a topic
    * @param topic the topic with slashes from which the key is derived
