@@ -82,6 +82,7 @@ import { StreamLeader } from './stream/stream-leader.ts';
 import type { CopiedVhosts } from './topology/copied-vhost.ts';
 import { Policies, type PolicySource } from './topology/policies.ts';
 import { Router } from './topology/router.ts';
+import type { SuspensionParts } from './topology/suspensions.ts';
 import { Topology } from './topology/topology.ts';
 import type { RouteGuards, Vhost } from './topology/vhost.ts';
 
@@ -113,6 +114,7 @@ export interface BrokerParts {
   readonly sessionExchange?: string;
   /** Absent: bindings get all that their keys match. */
   readonly topicRights?: TopicRights & Pick<RouteGuards, 'mayCarry'>;
+  readonly onSuspensions?: SuspensionParts['onSuspensions'];
   /** See `SessionContext`. Absent: true. */
   readonly checksIndirectTopics?: boolean;
   /** Absent: none. */
@@ -228,7 +230,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       nodeId,
       exchangeTypes: parts.exchangeTypes,
       policies: new Policies(parts.policies, turn),
-      rights,
+      onSuspensions: parts.onSuspensions,
       guards: {
         rights,
         mayCarry: (binding, key) =>

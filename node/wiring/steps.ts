@@ -122,6 +122,8 @@ export async function loadBroker(
     sessionExchange: values.sessionExchange,
     checksIndirectTopics: values.checksIndirectTopics,
     topicRights: permissions,
+    onSuspensions: (text) =>
+      text === null ? node.warnings.clear('suspended') : node.warnings.raise('suspended', text),
     channelsMax: values.nodeChannelsMax,
     nodeLimits: values,
     random: pooledRandom(randomBytes),

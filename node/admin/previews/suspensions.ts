@@ -5,8 +5,7 @@ import { InternalPermissions } from '../../access/internal-permissions.ts';
 import { Slices } from '../../base/slices.ts';
 import { count } from '../../base/words.ts';
 import type { Binding } from '../../broker/exchange/binding.ts';
-import { bindingsUnder, isSuspended } from '../../broker/topology/suspensions.ts';
-import { describeBinding, TAKEOVER_ADVICE } from '../explain/route/explain-route.ts';
+import { bindingsUnder, describeBinding, isSuspended, TAKEOVER_ADVICE } from '../../broker/topology/suspensions.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
 import { named, note, warning } from './outcome.ts';
 

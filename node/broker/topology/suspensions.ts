@@ -5,6 +5,7 @@
  * A fleet can share one user, and each of its client ids gives another pattern. So a changed permission is applied in
  * slices, the first immediately and then one per turn.
  */
+import type { BindingDefinition } from '../../../cluster/metadata/definitions.ts';
 import { clientOf, FILTER_ARGUMENT } from '../../../cluster/metadata/subscription-queue.ts';
 import { findField } from '../../../proto/amqp091/field-table.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/time/turn-queue.ts';
@@ -17,6 +18,13 @@ import { TopicTable } from '../exchange/topic.ts';
 export const CHECKED_PER_TURN = 128;
 /** For more users, checking all bindings is cheaper than selecting theirs. */
 const SELECTED_USERS_MAX = 8;
+
+export const TAKEOVER_ADVICE =
+  'A suspended binding routes nothing. To keep its messages, bind it again as a user who may read the topic.';
+
+export function describeBinding({ user, source, destinationKind, destination, routingKey }: BindingDefinition): string {
+  return `the binding of user '${user}' from exchange '${source}' to ${destinationKind} '${destination}' with key '${routingKey}'`;
+}
 
 /** The subscription of an MQTT session is judged as MQTT does it, with its client id and its filter. */
 export function isSuspended({ definition, source }: Binding, rights: TopicRights | null): boolean {
@@ -33,27 +41,40 @@ export function bindingsUnder(source: Exchange, users: readonly string[]): Bindi
   return all.filter(({ definition }) => users.some((user) => user.includes(definition.user)));
 }
 
+export interface SuspensionParts {
+  readonly guards: { readonly rights: TopicRights | null };
+  readonly turn: TurnQueue;
+  readonly seed: number;
+  /** Gets the current warning for the operator, or null. An upgrade or an import can suspend a binding without a preview. */
+  readonly onSuspensions?: ((warning: string | null) => void) | undefined;
+}
+
 export class Suspensions implements Flushable {
   readonly turnStage = TurnStage.queues;
   isDirty = false;
-  private readonly parts: { readonly rights: TopicRights | null; readonly turn: TurnQueue; readonly seed: number };
+  private readonly parts: SuspensionParts;
   private readonly onRerouted: () => void;
   private readonly changedUsers = new Map<Exchange, string[]>();
   private readonly unchecked = new Set<Binding>();
+  /** The suspended bindings, except those of MQTT sessions, whose clients notice it when they are refused. */
+  private readonly unnoticed = new Set<Binding>();
 
-  constructor(parts: Suspensions['parts'], onRerouted: () => void) {
+  constructor(parts: SuspensionParts, onRerouted: () => void) {
     this.parts = parts;
     this.onRerouted = onRerouted;
   }
 
   /** Puts a binding into one of the two tables of its exchange. */
   add(binding: Binding): void {
-    binding.isSuspended = isSuspended(binding, this.parts.rights);
+    binding.isSuspended = isSuspended(binding, this.parts.guards.rights);
+    if (binding.isSuspended && clientOf(binding.definition) === null) this.unnoticed.add(binding);
+    else this.unnoticed.delete(binding);
     this.tableOf(binding).add(binding);
   }
 
   remove(binding: Binding): void {
     this.unchecked.delete(binding);
+    this.unnoticed.delete(binding);
     this.tableOf(binding).remove(binding);
   }
 
@@ -69,12 +90,23 @@ export class Suspensions implements Flushable {
     }
     for (const binding of this.unchecked.values().take(CHECKED_PER_TURN)) {
       this.unchecked.delete(binding);
-      if (isSuspended(binding, this.parts.rights) === binding.isSuspended) continue;
+      if (isSuspended(binding, this.parts.guards.rights) === binding.isSuspended) continue;
       this.remove(binding);
       this.add(binding);
       this.onRerouted();
     }
     if (this.unchecked.size > 0) this.parts.turn.markDirty(this);
+    else this.parts.onSuspensions?.(this.warning());
+  }
+
+  /** Names only the first binding, so that the text changes rarely. */
+  private warning(): string | null {
+    const [first] = this.unnoticed;
+    if (first === undefined) return null;
+    const { definition } = first;
+    const others = this.unnoticed.size > 1 ? ', and others' : '';
+    const text = `a topic permission suspends ${describeBinding(definition)} in vhost '${definition.vhost}'${others}`;
+    return `${text}; delete such a binding, or bind it again as a user who may read the topic`;
   }
 
   private tableOf({ source, isSuspended }: Binding): BindingTable {

@@ -21,29 +21,25 @@ import { POLICY_STEPS_PER_TURN } from '../../../cluster/metadata/policy-match.ts
 import { BEHAVIOUR_ROW_KEY } from '../../../cluster/metadata/quorum-behaviour.ts';
 import type { MetadataListener, MetadataView } from '../../../cluster/metadata-client.ts';
 import { invariant } from '../../../proto/base/invariant.ts';
-import type { TurnQueue } from '../../../proto/base/time/turn-queue.ts';
 import { hasMovableWork } from '../calls/movable-work.ts';
 import { Binding, QueueDestination } from '../exchange/binding.ts';
 import { DefaultTable } from '../exchange/default-exchange.ts';
 import { type BindingTable, Exchange, type ExchangeType } from '../exchange/exchange.ts';
-import type { TopicRights } from '../exchange/matches.ts';
 import type { ExchangeTypes } from '../exchange/registry.ts';
 import { UnknownExchangeType } from '../exchange/unknown-type.ts';
 import type { ReplyDirectory } from '../front-end/reply-to.ts';
 import type { LiveQueue } from '../queue/live-queue.ts';
 import type { EffectivePolicy } from '../queue/settings/arguments.ts';
 import { alternateExchangeOf, type Policies } from './policies.ts';
-import { Suspensions } from './suspensions.ts';
+import { type SuspensionParts, Suspensions } from './suspensions.ts';
 import { type RouteGuards, Vhost } from './vhost.ts';
 
-export interface TopologyParts {
+export interface TopologyParts extends SuspensionParts {
   readonly nodeId: string;
   readonly exchangeTypes: ExchangeTypes;
   readonly policies: Policies;
-  readonly rights: TopicRights | null;
-  readonly turn: TurnQueue;
   readonly replies: ReplyDirectory;
-  readonly guards?: RouteGuards;
+  readonly guards: RouteGuards;
   makeQueue(definition: QueueDefinition, policy: EffectivePolicy): LiveQueue;
   /** Returns the replacement for a local queue that becomes replicated. Returns null if the queue object stays. */
   successorOf(queue: LiveQueue, definition: QueueDefinition, policy: EffectivePolicy): LiveQueue | null;
@@ -117,6 +113,7 @@ export class Topology implements MetadataListener {
       this.addBinding(bindingKey(binding), binding);
       if (endsSlice(rowsPerSlice)) yield rows;
     }
+    this.suspensions.flush();
     this.currentGeneration++;
     this.startAndEnd();
   }
@@ -239,6 +236,7 @@ export class Topology implements MetadataListener {
         for (const binding of exchange.bindingsFrom) this.suspensions.add(binding);
       }
     }
+    this.suspensions.flush();
     this.currentGeneration++;
   }
 

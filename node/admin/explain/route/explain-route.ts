@@ -4,6 +4,7 @@
 
 import type { BindingDefinition } from '../../../../cluster/metadata/definitions.ts';
 import { count, names } from '../../../base/words.ts';
+import { describeBinding, TAKEOVER_ADVICE } from '../../../broker/topology/suspensions.ts';
 import { nearest } from '../../../config/did-you-mean.ts';
 import { type Explanation, explanationOf, type Finding, note, problem, warning } from '../finding.ts';
 import { addBinding } from '../fixes.ts';
@@ -12,8 +13,6 @@ import { alternateMissing } from './explain-exchange.ts';
 import { describeNear, type NearBinding } from './near-binding.ts';
 import { storingSteps } from './route-walk.ts';
 
-export const TAKEOVER_ADVICE =
-  'A suspended binding routes nothing. To keep its messages, bind it again as a user who may read the topic.';
 const SEPARATION_ADVICE =
   'To share these keys, write the name instead of {username} in one of the two topic permissions.';
 
@@ -151,10 +150,6 @@ function result(route: RouteState): Finding {
   const text =
     'The message goes to no queue. It is deleted, or returned to the publisher if it was published with the flag mandatory.';
   return problem('unroutable', text, evidence, adviceForUnroutable(route));
-}
-
-export function describeBinding({ user, source, destinationKind, destination, routingKey }: BindingDefinition): string {
-  return `the binding of user '${user}' from exchange '${source}' to ${destinationKind} '${destination}' with key '${routingKey}'`;
 }
 
 function suspended({ steps }: RouteWalk): Finding | null {
