@@ -16,6 +16,8 @@ import { LINK_STATE } from '../parameters/stored-parameters.ts';
 import { allLines } from '../previews/lines.ts';
 import type { Header, Row, SavedQueue } from './header.ts';
 
+/** Number of lines about suspended bindings. */
+const SUSPENSIONS_MAX = 200;
 /** Number of commands that are proposed together. */
 const PROPOSALS_MAX = 256;
 /** Number of bindings that a warning names. */
@@ -122,7 +124,10 @@ export class RestoredDefinitions {
     const preview = this.isDryRun ? await operations.previewRestore(lists) : null;
     for (const change of preview?.changes ?? []) this.changes.push(changeLine(change));
     if (preview?.permissions) this.effects.push(...allLines(preview.permissions));
-    const { problems, leftOut } = preview ?? (await operations.restore(lists, leaderOf));
+    const { problems, leftOut, warnings } = preview
+      ? { ...preview, warnings: [] }
+      : await operations.restore(lists, leaderOf);
+    this.notes.push(...shortened(warnings, SUSPENSIONS_MAX));
     for (const problem of problems) this.problems.add(problem);
     for (const key of leftOut) this.leftOut.add(key);
   }

@@ -86,7 +86,7 @@ export const accessOperations: readonly CoreOperation[] = [
     run: async (permission, { users, objects }) => {
       await users.setTopicPermissions(permission);
       const { suspensionWarnings } = await import('../previews/suspensions.ts');
-      return { warnings: await suspensionWarnings(permission, objects) };
+      return { warnings: await suspensionWarnings({ users: [permission.user], vhost: permission.vhost }, objects) };
     },
   }),
   previewable({

@@ -70,7 +70,7 @@ export interface ImportOptions {
   readonly user?: ActingUser | null;
   /** Returns the id of the node that counts as the declaring one of a new queue. Default: this node. */
   readonly leaderOf?: (queue: QueueDefinition) => string | undefined;
-  /** Called after the import, with the suspended bindings of the users whose permissions it has changed. */
+  /** Called after the import, with the suspended bindings of the users whose topic permissions or bindings it has. */
   readonly onWarning?: (text: string) => void;
 }
 
@@ -114,16 +114,28 @@ export class DefinitionOperations {
   async import(input: DefinitionsInput, options: ImportOptions = {}): Promise<readonly string[] | null> {
     const plan = await this.plan(input, options);
     if (plan === null) return null;
-    const { onWarning } = options;
-    const grantees = onWarning ? await runInSlices(changedGrantees(this.parts.metadata.view, plan.items)) : [];
     if (plan.items.length > 0 || plan.hash !== null) await this.apply(plan.items, plan.hash, options.leaderOf);
-    const { objects } = this.parts;
-    for (const [vhost, own] of Map.groupBy(grantees, (grantee) => grantee.vhost)) {
-      const { importWarnings } = await import('../previews/suspensions.ts');
-      const warnings = objects ? await importWarnings({ users: own.map(({ user }) => user), vhost }, objects) : [];
-      for (const text of warnings) onWarning?.(`In vhost '${vhost}': ${text}`);
-    }
+    if (options.onWarning) for (const text of await this.suspensionsAfter(plan.items)) options.onWarning(text);
     return plan.skipped;
+  }
+
+  /** Names the suspended bindings of the users whose topic permissions or bindings were imported. */
+  private async suspensionsAfter(items: readonly DefinitionItem[]): Promise<string[]> {
+    const { objects, metadata } = this.parts;
+    if (objects === undefined || metadata.view.size('topicPermissions') === 0) return [];
+    const usersByVhost = new Map<string, Set<string>>();
+    for (const { command } of items) {
+      if (command.type !== 'declare-binding' && command.type !== 'put-topic-permission') continue;
+      const { vhost, user } = 'binding' in command ? command.binding : command.permission;
+      usersByVhost.getOrInsertComputed(vhost, () => new Set()).add(user);
+    }
+    const { suspensionWarnings } = await import('../previews/suspensions.ts');
+    const warnings: string[] = [];
+    for (const [vhost, users] of usersByVhost) {
+      for (const text of await suspensionWarnings({ users: [...users], vhost }, objects))
+        warnings.push(`In vhost '${vhost}': ${text}`);
+    }
+    return warnings;
   }
 
   /**
@@ -135,7 +147,7 @@ export class DefinitionOperations {
   async restore(
     lists: Readonly<Record<string, readonly Json[]>>,
     leaderOf?: ImportOptions['leaderOf'],
-  ): Promise<Omit<RestorePlan, 'items'>> {
+  ): Promise<Omit<RestorePlan, 'items'> & { readonly warnings: readonly string[] }> {
     const { items, ...result } = await this.planOfBackup(lists);
     for (const batch of await runInSlices(splitBySize(items, charsInBatch, RESTORE_BATCH_CHARS_MAX))) {
       await this.apply(
@@ -144,7 +156,7 @@ export class DefinitionOperations {
         leaderOf,
       );
     }
-    return result;
+    return { ...result, warnings: await this.suspensionsAfter(items) };
   }
 
   /** Lists the changes of `restore` without making them. @throws AdminRefusal */

@@ -1,5 +1,4 @@
 /** Names the bindings that topic permissions suspend or resume, for a preview and after the change. */
-import type { TopicPermissionDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { InternalPermissions } from '../../access/internal-permissions.ts';
 import { Slices } from '../../base/slices.ts';
@@ -23,13 +22,8 @@ export async function previewSuspensions(grantees: Grantees, after: MetadataView
   ];
 }
 
-/** Returns the warnings after a topic permission was set. */
-export async function suspensionWarnings({ user, vhost }: TopicPermissionDefinition, objects: ObjectOperations) {
-  return warningsOf((await judge({ users: [user], vhost }, objects.declared, objects)).suspended, objects);
-}
-
-/** Like `suspensionWarnings`, for the users of an import in one virtual host. */
-export async function importWarnings(grantees: Grantees, objects: ObjectOperations) {
+/** Returns the warnings after a change of the topic permissions or the bindings of these users. */
+export async function suspensionWarnings(grantees: Grantees, objects: ObjectOperations) {
   return warningsOf((await judge(grantees, objects.declared, objects)).suspended, objects);
 }
 
