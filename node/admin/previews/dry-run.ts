@@ -31,6 +31,7 @@ import { NO_CHANGE, type Outcome, previewOf } from './outcome.ts';
 import { comparePermissions } from './permission-preview.ts';
 import { comparePolicies } from './policy-preview.ts';
 import type { Preview } from './preview.ts';
+import { withResumedBindings } from './suspensions.ts';
 
 const COPIED_TABLES = [
   'cluster',
@@ -118,7 +119,7 @@ async function compare(command: Command, comparison: DeletionContext): Promise<O
     case 'delete-vhost':
       return vhostLoss(command.name, comparison);
     case 'delete-user':
-      return userLoss(command.name, comparison);
+      return withResumedBindings(await userLoss(command.name, comparison), command.name, comparison);
     case 'delete-parameter':
       return parameterLoss(command, comparison);
     default:

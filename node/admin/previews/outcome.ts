@@ -113,3 +113,7 @@ function displayed(value: unknown): string | null {
   if (value === undefined || value === null) return null;
   return typeof value === 'string' && value !== '' ? value : JSON.stringify(value);
 }
+
+export function labelled(label: string, effects: Outcome['effects']): Effect[] {
+  return effects.filter((one) => one !== false).map((one) => ({ ...one, sentence: `${label}: ${one.sentence}` }));
+}

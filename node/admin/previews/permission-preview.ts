@@ -15,6 +15,7 @@ import {
   type Comparison,
   countedByKind,
   differences,
+  labelled,
   NAMES_MAX,
   note,
   type Outcome,
@@ -91,10 +92,6 @@ export async function previewImportedPermissions(
   }
   const summary = `Changes the permissions of ${count(new Set(grantees.map(({ user }) => user)).size, 'user')}.`;
   return previewOf({ summary, effects, objects: [...objects.values()], dropped_messages: dropped }, context);
-}
-
-function labelled(label: string, effects: Outcome['effects']): Effect[] {
-  return effects.filter((one) => one !== false).map((one) => ({ ...one, sentence: `${label}: ${one.sentence}` }));
 }
 
 /** Finds what stops for running clients: consumers, bindings, and the keys that go to a longer name. */

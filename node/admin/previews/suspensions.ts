@@ -6,7 +6,8 @@ import { count } from '../../base/words.ts';
 import type { Binding } from '../../broker/exchange/binding.ts';
 import { bindingsUnder, describeBinding, isSuspended, TAKEOVER_ADVICE } from '../../broker/topology/suspensions.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
-import { named, note, warning } from './outcome.ts';
+import type { DeletionContext } from './deletion-preview.ts';
+import { labelled, named, note, type Outcome, warning } from './outcome.ts';
 
 /** Further bindings are only counted. */
 const NAMED_MAX = 100;
@@ -20,6 +21,17 @@ export async function previewSuspensions(grantees: Grantees, after: MetadataView
     ...(await warningsOf(stopped, objects)).map((sentence) => warning('binding-suspended', sentence)),
     ...sentences('Resumes', resumed, () => '').map((sentence) => note('binding-resumed', sentence)),
   ];
+}
+
+/** Adds the bindings that route again when a user is deleted with its topic permissions. */
+export async function withResumedBindings(outcome: Outcome, user: string, { before, after, objects }: DeletionContext) {
+  const effects = [...outcome.effects];
+  const own = [...before.rows('topicPermissions')].filter((row) => row.user === user);
+  for (const vhost of new Set(own.map((row) => row.vhost)))
+    effects.push(
+      ...labelled(`In vhost '${vhost}'`, await previewSuspensions({ users: [user], vhost }, after, objects)),
+    );
+  return { ...outcome, effects };
 }
 
 /** Returns the warnings after a change of the topic permissions or the bindings of these users. */
