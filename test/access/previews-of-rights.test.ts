@@ -95,6 +95,8 @@ test('the previews of topic permissions name suspended bindings and refused publ
   }
   assert.doesNotMatch(await ctl('set_topic_permissions ann amq.topic .* ^own --dry-run'), /refused publish/);
   assert.match(await ctl('import_definitions -', file), /Warning: In vhost '\/': Suspends the binding of user 'ann'/);
+  const binding = { vhost: '/', source: 'amq.topic', destination: 'kept', destination_type: 'queue', user: 'ann' };
+  assert.match(await ctl('import_definitions -', { bindings: [{ ...binding, routing_key: 'new' }] }), /key 'new'/);
   for (const line of ['clear_topic_permissions ann', 'clear_topic_permissions ann amq.topic']) {
     assert.match(await ctl(`${line} --dry-run`), /read on 'amq.topic' \^own -> \(none\).*Resumes the binding/s);
   }

@@ -17,6 +17,7 @@ import {
   subscriberOf,
   userWith,
 } from '../plugins/mqtt/support/sessions.ts';
+import { startStompNode } from '../support/stomp/node.ts';
 import { eventually } from '../support/wait-for.ts';
 import { AuthServer } from './support/auth-server.ts';
 import { TestSigner } from './support/tokens.ts';
@@ -230,6 +231,38 @@ describe('a suspended binding', () => {
     assert.doesNotMatch(await explain('news'), /suspend/);
   });
 
+  test('is named by the preview of deleting its user, which resumes it', async (t) => {
+    await subscribe(t, 'leaver');
+    await limit('leaver', '^news');
+    const preview = JSON.stringify(await api.ok('GET', '/api/preview/users/leaver?delete=true'));
+    assert.match(preview, /Resumes the binding of user 'leaver' [^"]* key 'secret'/);
+  });
+
+  test('raises a warning of the node while it exists, unless it is of an MQTT session', async (t) => {
+    const other = await startStompNode(t);
+    const warned = () => other.parts.warnings.list().filter((text) => /suspends/.test(text));
+    const bind = (destination: string) =>
+      other.api.ok('POST', '/api/definitions/shop', {
+        queues: [{ name: destination, durable: true }],
+        bindings: [{ source: 'amq.topic', destination, destination_type: 'queue', routing_key: 'secret', user: 'ann' }],
+      });
+    const allow = (read: string) =>
+      other.api.ok('PUT', '/api/topic-permissions/shop/ann', { exchange: 'amq.topic', write: '', read });
+    await other.api.ok('PUT', '/api/vhosts/shop', {});
+    await userWith(other.api, 'ann', '.*');
+    await allow('^news');
+    await bind('mqtt-subscription-lampqos1');
+    assert.deepEqual(warned(), []);
+    await bind('feed');
+    assert.match(warned().join(), /user 'ann' .* queue 'feed' with key 'secret' in vhost 'shop'/);
+    await allow('.*');
+    assert.deepEqual(warned(), []);
+    await allow('^news');
+    assert.equal(warned().length, 1);
+    await other.api.ok('DELETE', '/api/vhosts/shop');
+    await eventually([], warned);
+  });
+
   test('stays suspended after an export and an import', async (t) => {
     const { operator, publishBoth } = await subscribe(t, 'saved');
     await limit('saved', '^news');
@@ -308,7 +341,7 @@ test('only a user with the right to each of its bindings takes over an MQTT sess
 });
 
 describe('a user with external rights', () => {
-  test('is refused a queue only if its token may read the exchange but not the topic', async (t) => {
+  test('is refused a queue only if its token names other topics of the exchange', async (t) => {
     const signer = new TestSigner();
     const trusting = await startNode({ config: signer.settings });
     t.after(() => trusting.stop());
@@ -321,6 +354,8 @@ describe('a user with external rights', () => {
     await send(deployment, 'amq.topic', 'secret');
     const runtime = await open('mq.read:*/in');
     assert.deepEqual(await drain(runtime, 'in'), ['secret']);
+    for (const scope of ['mq.read:*/*', 'mq.read:*/* mq.write:*/*/* mq.read:*/other/news'])
+      assert.equal(await (await open(scope)).get('in'), false);
     await assert.rejects(runtime.unbindQueue('in', 'amq.topic', 'secret'), /write access to queue 'in'/);
     const narrow = await open('mq.read:*/*/news');
     assert.equal(await narrow.get('out'), false);

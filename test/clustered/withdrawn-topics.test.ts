@@ -1,7 +1,7 @@
 /** Suspended bindings on three real processes of which one stops, and in a backup of them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { backup, drainTexts, QUORUM, restored, run, startNode } from '../admin/backup/support.ts';
+import { backup, drainTexts, QUORUM, restore, run, startNode } from '../admin/backup/support.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
 import { clientOf, control, LocalCluster, type LocalNode, PATIENT_CLUSTER } from './support/local-cluster.ts';
@@ -34,9 +34,12 @@ test('a binding is suspended on a node that was down and after a restore, until 
   const returned = await cluster.restarted(third);
   await eventually('ann\ttrue', () => secretOn(returned));
   assert.deepEqual(await routedBy(returned), ['news']);
+  assert.match(await control(returned, 'status'), /a topic permission suspends the binding of user 'ann'/);
 
   const copy = await startNode(t);
-  await restored(copy, await backup(first));
+  const result = await restore(copy, await backup(first));
+  assert.equal(result.code, 0);
+  assert.match(result.errors, /Warning: In vhost '\/': Suspends the binding of user 'ann'/);
   assert.deepEqual(await routedBy(copy), ['news']);
 
   await api.ok('POST', '/api/bindings/%2F/e/amq.topic/q/feed', { routing_key: 'secret' });
