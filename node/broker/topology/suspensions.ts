@@ -44,6 +44,7 @@ export function bindingsUnder(source: Exchange, users: readonly string[]): Bindi
 export interface SuspensionParts {
   readonly guards: { readonly rights: TopicRights | null };
   readonly turn: TurnQueue;
+  /** Base of the seeds for `ExchangeType.createTable`. */
   readonly seed: number;
   /** Gets the current warning for the operator, or null. An upgrade or an import can suspend a binding without a preview. */
   readonly onSuspensions?: ((warning: string | null) => void) | undefined;

@@ -43,8 +43,6 @@ export interface TopologyParts extends SuspensionParts {
   makeQueue(definition: QueueDefinition, policy: EffectivePolicy): LiveQueue;
   /** Returns the replacement for a local queue that becomes replicated. Returns null if the queue object stays. */
   successorOf(queue: LiveQueue, definition: QueueDefinition, policy: EffectivePolicy): LiveQueue | null;
-  /** Base of the seeds for `ExchangeType.createTable`. */
-  readonly seed: number;
 }
 
 /** Creating a queue takes as long as creating this many bindings. */
