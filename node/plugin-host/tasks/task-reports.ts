@@ -15,10 +15,11 @@ import { delay } from '../../base/timers.ts';
 import { within } from '../../base/within.ts';
 import type { Json, TaskName } from '../../plugin-api/index.ts';
 import { thrownText } from '../plugin-run.ts';
+import { taskKey } from '../task-key.ts';
 import { type DemandQuestion, ledDemand } from './demand.ts';
 import { taskText } from './owned-task.ts';
 import { ledPage, type PageQuestion } from './pages.ts';
-import { type TaskOwner, taskKey } from './task-owner.ts';
+import type { TaskOwner } from './task-owner.ts';
 
 const GAUGE_MS = 1000;
 /** A request waits for a task that is starting or moving: this many times, for this long. */
@@ -158,7 +159,7 @@ export class TaskReports implements TaskOperations {
       node,
       changedAtMs: task?.changedAtMs,
       detail: { ...this.tasks.plans.get(key)?.detail, ...task?.run?.detail },
-      source: this.tasks.plans.get(key)?.source,
+      source: this.tasks.plans.get(key)?.source ?? undefined,
       lastError: error?.text ?? null,
       lastErrorAtMs: error?.atMs ?? null,
       counters,

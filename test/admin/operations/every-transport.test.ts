@@ -96,14 +96,14 @@ async function federate(scene: Scene): Promise<void> {
   await link(scene, 'federation');
 }
 
-const UNFEDERATED = { arrange: federate, says: /4 messages in queue 'federation: .* will be lost/, lost: 4, closed: 1 };
+const UNFEDERATED = { arrange: federate, says: /4 messages in queue 'federation: .* will stay there/, closed: 1 };
 const overriding = (definition: object) => ['policies/V/top', { pattern: '^down$', priority: 1, definition }] as const;
 
 const OTHER_UPSTREAM = { pattern: '^down$', definition: { 'federation-upstream': 'other' } };
 const importing = (component: string, name: string, value: object) => ({
   ...UNFEDERATED,
   file: { parameters: [{ vhost: 'V', component, name, value }] },
-  says: /^Stops 1 exchange link\.\nproblem: 4 messages in queue 'federation: .* will be lost/,
+  says: /^Stops 1 exchange link\.\nwarning: 4 messages in queue 'federation: .* will stay there/,
 });
 
 const SHOVEL = { 'src-uri': 'amqp:///V', 'dest-uri': 'amqp:///V', 'dest-queue': 'out' };
@@ -200,8 +200,7 @@ const CASES: Readonly<Record<string, Case>> = {
     },
     http: 'parameters/shovel/V/s',
     line: 'clear_parameter shovel s',
-    says: /^Stops 1 link.*4 messages in queue 'shovel: s -> .* will be lost/s,
-    lost: 4,
+    says: /^Stops 1 link.*4 messages in queue 'shovel: s -> .* will stay there/s,
     closed: 1,
   },
   'delete an upstream': {
@@ -216,8 +215,7 @@ const CASES: Readonly<Record<string, Case>> = {
     },
     http: 'parameters/federation-upstream/V/up',
     line: 'clear_parameter federation-upstream up',
-    says: /^Stops 1 link: 'exchange down from up.*4 messages in queue .* will be lost.*2 policies: 'all', 'idle'\./s,
-    lost: 4,
+    says: /^Stops 1 link: 'exchange down from up.*4 messages in queue .* will stay there.*2 policies: 'all', 'idle'\./s,
     closed: 1,
   },
   'delete a federation policy': { ...UNFEDERATED, http: 'policies/V/fed', line: 'clear_policy fed' },
@@ -236,7 +234,7 @@ const CASES: Readonly<Record<string, Case>> = {
     closed: 0, // a new link takes its place
     http: ['policies/V/fed', OTHER_UPSTREAM],
     file: { policies: [{ vhost: 'V', name: 'fed', ...OTHER_UPSTREAM }] },
-    says: /^Changes 1 exchange\. Stops 1 exchange link\.\n.*4 messages in queue 'federation: .* will be lost/,
+    says: /^Changes 1 exchange\. Stops 1 exchange link\.\n.*4 messages in queue 'federation: .* will stay there/,
   },
   'change an upstream set': importing('federation-upstream-set', 'set', [{ upstream: 'other' }]),
   'change the exchange of an upstream': {
@@ -245,7 +243,7 @@ const CASES: Readonly<Record<string, Case>> = {
   },
   'delete an upstream set': { ...UNFEDERATED, http: 'parameters/federation-upstream-set/V/set' },
   'delete a federated exchange': { ...UNFEDERATED, http: 'exchanges/V/down' },
-  'delete the last queue of a federated exchange': { ...UNFEDERATED, http: 'queues/V/q', lost: 9 },
+  'delete the last queue of a federated exchange': { ...UNFEDERATED, http: 'queues/V/q', lost: 5 },
   'narrow the right to read': {
     arrange: consume,
     http: ['permissions/V/V', rights('auto|other')],
@@ -464,26 +462,34 @@ test('a deletion counts the messages of the auto-delete exchanges that end with 
   }
 });
 
-test('the deletion of a vhost counts the messages that wait for its shovel in another one', async () => {
+test('the deletion of a vhost leaves the messages that wait for its shovel in another one', async () => {
   const [source, owner] = [await newScene(), await newScene()];
   await source.channel.assertExchange('x', 'fanout');
   const value = { ...SHOVEL, 'src-uri': `amqp:///${source.v}`, 'src-exchange': 'x' };
   await put('parameters/shovel/V/s', { value })(owner);
   await link(source, 'shovel');
   const { dropped_messages: lost, until } = await api.ok('GET', `/api/preview/vhosts/${owner.v}?delete=true`);
-  assert.equal(lost, 5 + 4);
+  assert.equal(lost, 5);
   await api.ok('DELETE', `/api/vhosts/${owner.v}?max-messages=${lost}&until=${until}`);
-  await eventually(5, async () => (await totalsOf(source)).messages);
+  const watched = async () =>
+    (await api.ok('GET', '/api/tasks')).find(({ vhost }: { vhost: string }) => vhost === owner.v);
+  await eventually({ messages: 4 }, async () => (await watched())?.gauges);
+  assert.equal((await totalsOf(source)).messages, 5 + 4);
 });
 
 test('the preview of a rejection counts the dead letters that find no queue or no room', async () => {
-  for (const [values, says, lost] of [
+  for (const [values, says, lost, waiting = 0] of [
     [{}, /3 messages will be lost, because the queue has no dead-letter exchange/, 3],
-    [{ deadLetterExchange: 'none' }, /exchange 'none' does not exist/, 3],
+    [
+      { deadLetterExchange: 'none' },
+      /3 messages will wait while there is room, because exchange 'none' does not/,
+      0,
+      3,
+    ],
     [{ deadLetterExchange: 'amq.direct' }, /^1 of the next 3 .*2 messages will be lost.*routing keys: 'b', 'c'\.$/s, 2],
     [{ deadLetterExchange: 'amq.direct', deadLetterRoutingKey: 'a' }, /^3 of the next 3 [^\n]*$/, 0],
-    [{ deadLetterExchange: '', deadLetterRoutingKey: 'small' }, /^1 of .*2 messages will be lost.*'small' is full/s, 2],
-    [{ deadLetterExchange: 'amq.match' }, /^1 of .*2 messages will be lost.*2 queues are full: /s, 2],
+    [{ deadLetterExchange: '', deadLetterRoutingKey: 'small' }, /^1 of .*2 messages will wait.*'small' is full/s, 0, 2],
+    [{ deadLetterExchange: 'amq.match' }, /^1 of .*2 messages will wait.*2 queues are full: /s, 0, 2],
     [{ deadLetterExchange: 'amq.topic' }, /^3 of the next 3 [^\n]*$/, 0],
   ] as const) {
     const scene = await newScene();
@@ -501,7 +507,7 @@ test('the preview of a rejection counts the dead letters that find no queue or n
     assert.match(summaryLines(preview).join('\n'), says);
     assert.equal(preview.dropped_messages, lost);
     await api.ok('POST', `/api/queues/${v}/jobs/get`, { count: 3, ackmode: 'reject_requeue_false', encoding: 'auto' });
-    await eventually(9 - lost, async () => (await totalsOf(scene)).messages);
+    await eventually(9 - lost - waiting, async () => (await totalsOf(scene)).messages);
   }
 });
 

@@ -191,19 +191,33 @@ test('shovels', { concurrency: 4 }, async (t) => {
     });
   }
 
-  it('messages wait for a missing exchange, keep their keys, and are counted if it has no route', async () => {
+  it('messages wait for a missing exchange, keep their keys, and are counted if its bindings pass them over', async () => {
     const { channel, from, to, set, fill, until } = await pair();
     const exchange = uniqueName('late');
     await fill('dropped');
     await set({ ...remote, 'dest-queue': undefined, 'dest-exchange': exchange });
     await until({ pending: 1, last_error: /no exchange/ });
     await channel.declareExchange('direct', { exchange });
+    await channel.bind(to, exchange, 'other');
     await until({ pending: 0, unroutable: 1, forwarded: 0, failures: 0, last_error: /dropped.*no route/ });
     await channel.bind(to, exchange, from);
     await fill('routed');
     await channel.consume(to);
     assert.equal((await channel.nextDelivery()).body, 'routed');
   });
+
+  for (const [where, keys] of Object.entries({ 'this cluster': {}, 'another Warren': remote })) {
+    it(`messages with their own keys wait until an exchange of ${where} has a binding`, async () => {
+      const { channel, from, to, set, fill, until } = await pair();
+      const exchange = await channel.declareExchange('topic');
+      await fill(...numbers(50));
+      await set({ ...keys, 'dest-queue': undefined, 'dest-exchange': exchange });
+      await until({ blocked_status: 'blocked', forwarded: 0, unroutable: 0, last_error: /no route/ });
+      await channel.bind(to, exchange, from);
+      await until({ forwarded: 50, unroutable: 0, pending: 0 });
+      assert.deepEqual(await channel.drain(to), numbers(50));
+    });
+  }
 
   it('without dest-queue, messages wait for the queue of their name in the other virtual host', async () => {
     const { name, from, set, fill, until } = await pair();
@@ -314,7 +328,7 @@ test('shovels', { concurrency: 4 }, async (t) => {
   });
 
   it('messages of an exchange wait while the shovel is down, and its queue follows the definition', async () => {
-    const { channel, name, to, path, set, until, holds } = await pair();
+    const { channel, name, to, set, until, holds } = await pair();
     const exchange = await channel.declareExchange('topic');
     const queue = `shovel: ${name} -> here:/`;
     const keys = { 'src-queue': undefined, 'src-exchange': exchange, 'src-exchange-key': 'a.*' };
@@ -329,11 +343,6 @@ test('shovels', { concurrency: 4 }, async (t) => {
     for (const routingKey of ['a.2', 'b.2']) channel.publish({ exchange, routingKey, body: routingKey });
     await holds(to, 2);
     assert.deepEqual(await channel.drain(to), ['a.1', 'b.2']);
-    await api.ok('DELETE', path);
-    await eventually(
-      404,
-      async () => (await api.request('GET', `/api/queues/%2F/${encodeURIComponent(queue)}`)).status,
-    );
   });
 
   /** Returns a shovel that reads an exchange, and has 5 messages for a full queue. */
@@ -357,6 +366,7 @@ test('shovels', { concurrency: 4 }, async (t) => {
   })) {
     it(`when its source becomes ${title}, a shovel forwards the waiting messages and deletes their queue`, async () => {
       const { channel, to, set, ownStatus, bindings } = await backedUp();
+      await api.ok('PUT', '/api/vhosts/other', {});
       await set(change);
       await eventually([], bindings);
       await channel.consume(to, { noAck: true });

@@ -67,10 +67,10 @@ test('operating shovels', async (t) => {
       ...{ blocked_status: 'running', forwarded: 1, pending: 0, remaining: 'unlimited' },
     });
     const [row] = JSON.parse((await control('shovel_status --formatter json')).out);
-    const columns = ['name', 'state', 'source_queue', 'destination', 'forwarded', 'termination_reason'];
+    const columns = ['name', 'state', 'source_queue', 'destination', 'forwarded', 'dropped', 'termination_reason'];
     assert.deepEqual(
       columns.map((column) => row[column]),
-      [name, 'running', from, uri, 1, ''],
+      [name, 'running', from, uri, 1, 0, ''],
     );
     const path = `/api/shovels/vhost/%2F/${name}`;
     assert.equal((await api.ok('GET', path)).value['dest-uri'], uri.replace('//', '//***@'));
@@ -98,7 +98,7 @@ test('operating shovels', async (t) => {
     async () => {
       const value = { ...LOCAL, 'src-protocol': 'amqp10', 'src-address': 'a' };
       const old = { component: 'shovel', vhost: '/', name: 'old', value };
-      const valid = { ...old, name: 'valid', value: { ...LOCAL, 'src-queue': 'q' } };
+      const valid = { ...old, name: 'valid', value: { ...LOCAL, 'src-queue': 'q', 'dest-queue': 'to' } };
       const parameters = [old, valid, { ...old, component: 'federation-upstream' }];
       const warnings = [
         "shovel 'old' in vhost '/' will not work: src-protocol: shovels do not support 'amqp10', expected amqp091 or local",

@@ -46,6 +46,8 @@ export class Eviction {
   reservations: Reservations | null = null;
   /** Whether the size of the recovered messages is known. A limit of bytes applies only to an exact one. */
   private size: 'rough' | 'counting' | 'exact';
+  /** A recovered message below this position may be a dead letter that its lane still counts. 0 once all are found. */
+  private deadBelow: number;
   private isEnforcing = false;
   /** The size of the last message that was refused. */
   private refusedBytes = 0;
@@ -58,6 +60,7 @@ export class Eviction {
     const { nextPosition, lanes, countSurplus } = contents.log.recovered;
     this.size = countSurplus === undefined ? 'exact' : 'rough';
     this.freshFrom = nextPosition;
+    this.deadBelow = lanes[0]?.deadBelow ?? 0;
     this.hasDeadlines = lanes.length > 0;
   }
 
@@ -139,14 +142,27 @@ export class Eviction {
     return this.isOverLimitsWith(message.bodyBytes);
   }
 
+  /**
+   * True while a new leader reads its lanes for dead letters that may be stranded. Until then, the lanes count them as ready.
+   * So the limits do not apply, and questions for counts wait.
+   */
+  get isFindingLetters(): boolean {
+    if (this.deadBelow === 0 || this.contents.settings.deadLetterStrategy === 'at-least-once') return false;
+    const isUnread = ({ arrivals }: ReadyLane): boolean =>
+      arrivals.peekHead() === null && arrivals.gap.count > 0 && arrivals.gap.first < this.deadBelow;
+    if (!this.lanes.all().some(isUnread)) this.deadBelow = 0;
+    return this.deadBelow > 0;
+  }
+
   private isOverLimitsWith(bodyBytes: number): boolean {
+    if (this.isFindingLetters) return false;
     const count = this.usedCount + (this.reservations?.count ?? 0) + 1;
     return this.limits.isOver(count, this.usedBytes + (this.reservations?.bytes ?? 0) + bodyBytes);
   }
 
   /** True while dead letters count towards the limits. With the strategy at-least-once, those that wait do, as in RabbitMQ. */
   get countsLetters(): boolean {
-    return this.contents.settings.isDeadLetterKept && this.contents.pendingDeadLetters.isHolding;
+    return this.contents.settings.deadLetterStrategy === 'at-least-once' && this.contents.pendingDeadLetters.isHolding;
   }
 
   get usedCount(): number {
@@ -184,13 +200,14 @@ export class Eviction {
         token: 0,
         deliveryCount: 0,
         hold: null,
+        sinceMs: null,
       });
     } else if (message.sourceId === 0) this.contents.meters.onDrop(this.queue, 'refused', 1);
     return PublishOutcome.rejected;
   }
 
   private isOverLimits(): boolean {
-    return this.limits.isOver(this.contents.waitingCount, this.contents.waitingBytes);
+    return this.limits.isOver(this.contents.waitingCount, this.contents.waitingBytes) && !this.isFindingLetters;
   }
 
   /** Applies drop-head after a publish: delivers, expires older messages, drops the excess, and expires again. */
@@ -359,8 +376,8 @@ export class Eviction {
     const { inTransit, delayed, readyAfterCommit, log, settings } = this.contents;
     const isRecovered = (item: QueuedMessage): boolean => item.position < log.recovered.nextPosition;
     const isOld = (item: QueuedMessage): boolean => item.arrivedAtMs <= timeMs || isRecovered(item);
-    if (this.contents.pendingDeadLetters.hasHeld) return true;
-    for (const item of inTransit.values()) if (isOld(item)) return true;
+    const { heldCount, stranded } = this.contents.pendingDeadLetters;
+    if (heldCount > stranded.count || inTransit.someUnderWay(isOld)) return true;
     if ((delayed?.span?.firstMs ?? Number.POSITIVE_INFINITY) <= timeMs) return true;
     const isOverflowing = settings.overflow === 'drop-head' && this.isOverLimits();
     const isDue = (item: QueuedMessage): boolean => {
