@@ -136,6 +136,14 @@ test('CC cannot carry a forged key over a binding with a literal key, also in a 
   assert.equal(await channel.get('audit'), false);
 });
 
+test('a repeated bind by a user with few keys does not make the CC of other publishers fail', async (t) => {
+  await api.ok('PUT', '/api/exchanges/%2F/shared', { type: 'topic' });
+  await api.ok('POST', '/api/bindings/%2F/e/shared/e/events', { routing_key: 'billing.paid' });
+  const channel = await open(t);
+  await channel.bindExchange('events', 'shared', 'billing.paid');
+  assert.equal(await refusalOfPublish(channel, 'shared', 'billing.paid', { CC: 'copy' }), '');
+});
+
 test('a topic permission applies to an exchange that does not exist yet', async (t) => {
   const ways: readonly ((channel: ConfirmChannel, target: string) => Promise<unknown>)[] = [
     (channel, target) => channel.assertQueue('', { deadLetterExchange: target }),

@@ -12,6 +12,7 @@ import { checkNotDefaultExchange, notFound, withoutLineEnds } from '../../base/n
 import { preconditionFailed, Refusal } from '../../base/refusal.ts';
 import type { BindingRequest, Identity } from '../../front-end/session.ts';
 import { checkPermission, topicRefusal } from '../../publishing/permissions.ts';
+import { literalKeyOf } from '../../topology/literal-binding.ts';
 import type { Vhost } from '../../topology/vhost.ts';
 import { checkQueuePermission, sessionRefusal } from '../queue-rights.ts';
 import { propose, type SessionContext, vhostOf } from '../session-context.ts';
@@ -41,8 +42,11 @@ async function write(context: SessionContext, identity: Identity, binding: Bindi
   const vhost = vhostOf(context, identity.vhost);
   if (binding.destinationKind === 'exchange') {
     const sourceType = vhost.exchanges.get(binding.source)!.definition.type;
-    const way = { exchange: binding.destination, sourceType, bindingKey: binding.routingKey };
-    checkWayInto(context, identity, { kind: 'binding', ...way });
+    // The router checks CC and BCC against the user of a binding. It cannot ask a token or a login server, and must not
+    // begin to refuse the messages of a binding that routes.
+    const needsAllKeys = binding.isExternal === true || vhost.bindings.get(bindingKey(binding))?.isSuspended === false;
+    const routingKey = needsAllKeys ? null : literalKeyOf(sourceType, binding.routingKey);
+    checkWayInto(context, identity, { kind: 'binding', exchange: binding.destination, routingKey });
   }
   const answer = await propose(context, command);
   const reply = answer.type === 'batch-refused' ? answer.reply : answer;

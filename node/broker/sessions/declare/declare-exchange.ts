@@ -156,7 +156,7 @@ function checkAlternate(context: SessionContext, identity: Identity, name: strin
   if (alternate === null) return;
   checkPermission(identity, 'read', 'exchange', name);
   checkPermission(identity, 'write', 'exchange', alternate);
-  checkWayInto(context, identity, { kind: 'alternate', exchange: alternate });
+  checkWayInto(context, identity, { kind: 'alternate', exchange: alternate, routingKey: null });
 }
 
 /** Returns the `alternate-exchange` argument, or null. @throws Refusal if it is not a string */

@@ -9,13 +9,14 @@ import { ANY_KEY } from '../../../access/access.ts';
 import { UnknownExchangeType } from '../../exchange/unknown-type.ts';
 import type { Identity } from '../../front-end/session.ts';
 import { explained, keyRefusal, permissionRefusal } from '../../publishing/permissions.ts';
-import { literalKeyOf } from '../../topology/literal-binding.ts';
 import { type SessionContext, vhostOf } from '../session-context.ts';
 
-export type WayIn =
-  | { readonly kind: 'dead-letters'; readonly exchange: string; readonly routingKey: string | null }
-  | { readonly kind: 'alternate'; readonly exchange: string }
-  | { readonly kind: 'binding'; readonly exchange: string; readonly sourceType: string; readonly bindingKey: string };
+export interface WayIn {
+  readonly kind: 'dead-letters' | 'alternate' | 'binding';
+  readonly exchange: string;
+  /** Null if messages with any key can take the way. */
+  readonly routingKey: string | null;
+}
 
 /** These are short, because AMQP 0-9-1 cuts the text of a refusal at 255 bytes. */
 const REMEDIES: Readonly<Record<WayIn['kind'], string>> = {
@@ -38,7 +39,7 @@ export function checkWayInto(context: SessionContext, identity: Identity, way: W
   const exchange = vhostOf(context, identity.vhost).exchanges.get(name);
   const isKnown = exchange !== undefined && !(exchange.type instanceof UnknownExchangeType);
   if (isKnown ? !exchange.hasTopicPermissions : !mayBecomeTopic(identity, name)) return;
-  const refusal = keyRefusal(identity, 'write', name, onlyKeyOf(way, identity) ?? ANY_KEY);
+  const refusal = keyRefusal(identity, 'write', name, way.routingKey ?? ANY_KEY);
   if (refusal === null) return;
   const remedies = [
     ...(exchange === undefined && identity.rights.isExternal === true ? ['declare the exchange first'] : []),
@@ -57,11 +58,4 @@ export function checkWayInto(context: SessionContext, identity: Identity, way: W
  */
 function mayBecomeTopic(identity: Identity, name: string): boolean {
   return identity.rights.isExternal !== true || permissionRefusal(identity, 'configure', 'exchange', name) !== null;
-}
-
-/** Returns null if messages with any key can take the way. */
-function onlyKeyOf(way: WayIn, { rights }: Identity): string | null {
-  if (way.kind === 'dead-letters') return way.routingKey;
-  // The router must check the keys in CC and BCC, and cannot ask a token or a login server.
-  return way.kind === 'binding' && rights.isExternal !== true ? literalKeyOf(way.sourceType, way.bindingKey) : null;
 }
