@@ -4,6 +4,7 @@
  */
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import amqp, { type Channel, type ChannelModel } from 'amqplib';
 import rhea, { type EventContext } from 'rhea';
 import type { Workers } from './installation.ts';
@@ -164,9 +165,16 @@ export class Clients {
     });
     receiver.add_credit(prefetch);
     const transfers = new WeakMap<Delivery, rhea.Delivery>();
+    let settling = Promise.resolve();
+    let lastOutcome = 'accept';
     const settle = (delivery: Delivery, outcome: 'accept' | 'release' | 'reject'): void => {
-      transfers.get(delivery)![outcome]();
-      if (prefetch > 0) receiver.add_credit(1);
+      // If rhea settles two neighbours in one turn, it sends the outcome of the first for both.
+      if (outcome !== lastOutcome) settling = settling.then(() => nextTurn());
+      lastOutcome = outcome;
+      settling = settling.then(() => {
+        transfers.get(delivery)![outcome]();
+        if (prefetch > 0) receiver.add_credit(1);
+      });
     };
     receiver.on('message', ({ message, delivery: transfer }: EventContext) => {
       const delivery: Delivery = {

@@ -15,6 +15,7 @@ export type Shape = Pick<Installation, 'nodeCount' | 'memoryMebibytes'>;
 
 const PLUGINS = '[rabbitmq_management, rabbitmq_shovel, rabbitmq_federation].\n';
 const WATERMARK = 0.4;
+const START_MS_MAX = 120_000;
 
 const running = new Set<WarrenProcess>();
 process.prependOnceListener('exit', () => {
@@ -46,8 +47,8 @@ export class Nodes {
       `cluster_formation.classic_config.nodes.${i + 1}`,
       `node${i}@localhost:${port}`,
     ]);
-    const starts = ports.map(async (port, i) => {
-      processes[i] = await WarrenProcess.start({
+    for (const [i, port] of ports.entries()) {
+      const options = {
         program,
         dataDir: join(folder, `node${i}`),
         words: ['--node-name', `node${i}@localhost`, '--cookie-file', join(folder, 'cookie')],
@@ -55,17 +56,24 @@ export class Nodes {
         environment: { RABBITMQ_ENABLED_PLUGINS_FILE: join(folder, 'plugins') },
         settings: {
           ...(ports.length > 1 && Object.fromEntries(members)),
+          'listeners.tcp.default': '127.0.0.1:0',
+          'management.tcp.ip': '127.0.0.1',
+          'management.tcp.port': 0,
           'cluster.port': port,
           'cluster.interface': '127.0.0.1',
           'distribution.port': 0,
           'vm_memory_high_watermark.absolute': Math.round(shape.memoryMebibytes * WATERMARK * 2 ** 20),
+          handshake_timeout: START_MS_MAX, // all clients share a process, which may stall on a busy machine
           'log.console.level': 'warning',
         },
-      });
+      };
+      processes[i] = WarrenProcess.launch(options, join(folder, `ready${i}.json`));
       running.add(processes[i]);
-    });
-    await Promise.all(starts);
-    return nodes;
+    }
+    const serving = await Promise.all(processes.map((node) => node.serves(START_MS_MAX)));
+    if (!serving.includes(false)) return nodes;
+    await nodes.stop();
+    throw new Error(`the nodes of ${program} do not start: ${nodes.log}`);
   }
 
   portOf(node: number): number {
