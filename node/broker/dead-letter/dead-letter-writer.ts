@@ -58,6 +58,8 @@ export interface WriterOwner {
   readonly isExclusive: boolean;
   /** Returns whether all nodes know requests for room. */
   mayReserve(): boolean;
+  /** Returns whether all nodes know stranded letters. Another leader would count them, and drop live messages for them. */
+  mayStrand(): boolean;
   strategy(): DeadLetterStrategy;
   /** Returns whether a disk that stores the source is about to raise its alarm, or has raised it. */
   isDiskShort(): boolean;
@@ -188,6 +190,7 @@ export class DeadLetterWriter implements DeadLetterFlow, HoldsOwner, LetterSink,
   lossOf(dead: DeadLetter, cause: Loss, isNew: boolean): Loss | null {
     const strategy = this.strategyOf(dead);
     if (strategy !== null) return strategy === 'at-most-once' ? cause : null;
+    if (isNew && !this.owner.mayStrand()) return cause;
     if (this.owner.isDiskShort()) return LOW_DISK;
     const { count, bytes } = this.holds.stranded;
     const shortage = isNew ? dead.sink!.shortageFor(count + 1, bytes + dead.message.bodyBytes) : null;

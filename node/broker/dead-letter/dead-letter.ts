@@ -110,6 +110,7 @@ export class DeadLetterPublisher implements DeadLetters {
     const added = new DeadLetterWriter(this.context, {
       sourceId: queue.id,
       mayReserve: () => this.context.hasFeature('shared_limits'),
+      mayStrand: () => this.context.hasFeature('stranded_letters'),
       isExclusive: (queue.definition.owner?.connectionId ?? null) !== null,
       strategy: () => this.settingsOf(queue)?.deadLetterStrategy ?? null,
       isDiskShort: () => this.context.peerAlarms.isDiskShort(queue),

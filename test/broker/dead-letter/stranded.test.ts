@@ -175,6 +175,18 @@ for (const lack of ['a route', 'room']) {
     assert.ok(waiting > 90 && waiting < 110 && waiting + lost === 500, `${waiting} wait`);
   });
 
+  test(`before the flag stranded_letters, only at-least-once keeps letters that lack ${lack}`, async () => {
+    for (const [strategy, lost] of [
+      [undefined, 3],
+      ['at-least-once', 0],
+    ] as const) {
+      const [shop, source] = await stranding({ 'dead-letter-strategy': strategy }, new Shop({ featureLevel: 21 }));
+      shop.expire(3);
+      shop.retry();
+      assert.deepEqual([source.counters.deadLettersLost, source.status().persistent], [lost, 3 - lost]);
+    }
+  });
+
   test(`at-most-once drops the waiting letters that lack ${lack}`, async () => {
     const [shop, source] = await stranding();
     shop.expire(3);
