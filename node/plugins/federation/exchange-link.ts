@@ -46,22 +46,45 @@ export async function runExchangeLink(task: api.Task, link: NamedLink): Promise<
   const exchange = await followBindings(task, link, from, queue);
 
   const { properties, ...forwarding } = forwardingOf(link);
-  await from.forward({
-    ...forwarding,
-    queue,
-    to,
-    change: ({ headers, isRedelivered: redelivered }) => {
-      const hops = hopsIn(headers[RECEIVED_FROM]);
-      if (!mayTravel(hops, upstream['max-hops'] ?? 1, here)) return null;
-      const hop = { uri: from.uri, exchange: remoteName, redelivered, ...there };
-      return { exchange: object.name, properties, headers: { [RECEIVED_FROM]: [hop, ...hops] } };
-    },
-  });
+  await beginWhenBound(task, link, from, queue, () =>
+    from.forward({
+      ...forwarding,
+      queue,
+      to,
+      change: ({ headers, isRedelivered: redelivered }) => {
+        const hops = hopsIn(headers[RECEIVED_FROM]);
+        if (!mayTravel(hops, upstream['max-hops'] ?? 1, here)) return null;
+        const hop = { uri: from.uri, exchange: remoteName, redelivered, ...there };
+        return { exchange: object.name, properties, headers: { [RECEIVED_FROM]: [hop, ...hops] } };
+      },
+    }),
+  );
   const check = async (): Promise<void> => {
     await from.call('exchange.declare', { exchange, passive: true });
     task.after(CHECK_MS, check);
   };
   task.after(CHECK_MS, check);
+}
+
+/**
+ * Begins to forward, unless that would drop a backlog because the exchange has no binding yet. It then begins at the first
+ * binding. The queue gets no further messages meanwhile.
+ */
+async function beginWhenBound(
+  task: api.Task,
+  link: Link,
+  from: api.Broker,
+  queue: string,
+  begin: () => Promise<unknown>,
+) {
+  let hasBegun = false;
+  await task.watchBindings(link.object.name, async (bindings) => {
+    if (hasBegun) return;
+    const backlog = bindings.length > 0 ? 0 : (await from.call('queue.declare', { queue, passive: true })).messageCount;
+    if (backlog > 0) return task.warn(`${backlog} messages wait on the upstream until the exchange has a binding`);
+    hasBegun = true;
+    await begin();
+  });
 }
 
 /** Moves the bindings to the other exchange, and keeps them up to date. Returns the name of that exchange. */

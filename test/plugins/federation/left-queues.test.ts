@@ -37,6 +37,21 @@ test('the queue that a link leaves', { concurrency: true }, async (suite) => {
       await eventually(200, () => bodies.size);
     },
 
+    async 'the backlog of an exchange that is declared again waits for its first binding'(t) {
+      const { up, down } = await pair(t, 'replaced');
+      await federation.set(down, up.uri);
+      await up.untilBound(['#']);
+      await federation.set(down, withWrongPassword(up), 'error');
+      await up.publish(numbers(20));
+      await down.channel.deleteExchange(NEWS);
+      await down.channel.assertExchange(NEWS, 'topic');
+      await federation.set(down, up.uri);
+      const [queue = ''] = await queuesOf(up);
+      assert.equal((await up.channel.checkQueue(queue)).messageCount, 20);
+      await down.bind('q', '#');
+      await down.expect('q', numbers(20));
+    },
+
     async 'the queue at the former URI of an upstream stops growing, and is forgotten when it is deleted'(t) {
       const { near, up, down } = await pair(t, 'uri');
       await federation.set(down, up.uri);
