@@ -116,6 +116,7 @@ test('the queue that a link leaves', { concurrency: true }, async (suite) => {
     async 'with resource-cleanup-mode never, the queue is left alone'(t) {
       const { up, down } = await pair(t, 'never');
       await federation.set(down, up.uri);
+      await federation.set(down, withWrongPassword(up), 'error'); // so that only the new link can be running
       await federation.set(down, up.uri, 'running', { 'resource-cleanup-mode': 'never' });
       await federation.remove(down);
       await down.untilLinks([]);
