@@ -79,7 +79,7 @@ test(`the installation has at most ${packagesMax} packages and compiles nothing`
   }
 });
 
-test('the package contains programs, declarations, documentation and licences, and nothing else', () => {
+test('the package contains programs, declarations, documentation, licences and files for operators, and nothing else', () => {
   const files = packedFiles();
   for (const name of [
     'LICENSE',
@@ -90,6 +90,10 @@ test('the package contains programs, declarations, documentation and licences, a
     'bin/warren',
     'bin/warrenctl',
     'deploy/demo/shop.mjs',
+    'deploy/monitoring/alerts.yaml',
+    'deploy/monitoring/grafana-dashboard.json',
+    'deploy/monitoring/prometheus.yaml',
+    'deploy/systemd/warren.service',
     'dist/lib/index.js',
     'dist/types/node/index.d.ts',
     'dist/licences/@coaty-consensus.raft.txt',
@@ -98,7 +102,7 @@ test('the package contains programs, declarations, documentation and licences, a
     assert.ok(files.includes(name), `${name} is not in the package`);
   }
   const expected =
-    /^(bin|deploy\/demo|dist\/(lib|types|licences)|docs|examples|proto\/peer)\/|^(package\.json|deploy\/cluster\.mjs|dist\/sbom\.cdx\.json|bench\/.*\.(md|svg)|[A-Z]+(\.md)?)$/;
+    /^(bin|deploy\/(demo|monitoring|systemd)|dist\/(lib|types|licences)|docs|examples|proto\/peer)\/|^(package\.json|deploy\/cluster\.mjs|dist\/sbom\.cdx\.json|bench\/.*\.(md|svg)|[A-Z]+(\.md)?)$/;
   assert.deepEqual(
     files.filter((name) => !expected.test(name)),
     [],
