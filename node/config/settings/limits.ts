@@ -81,7 +81,7 @@ export const limitSettings = {
     default: diskDefault,
     defaultText: 'absolute = 272 MiB',
     expected: "`.absolute`: a size (1GB); `.relative`: a multiple of the machine's memory (1.5)",
-    doc: 'Free space that the disk of the data directory must have. Below it, the node blocks publishers until there is space again. The default is what the storage engine may need to finish its work. A lower value is accepted, with a warning in the log.',
+    doc: 'Free space that the disk of the data directory must have. Below it, the [disk alarm](../operating/alarms.md#alarms) blocks the publishers to large queues, and below half of it all publishers. The default is what the storage engine may need to finish its work. A lower value is accepted, with a warning in the log.',
     add: (_value, suffix, text) => watermark(suffix, text, diskFraction.parse(text)),
   }),
   unfinishedContentBytes: scalar({
