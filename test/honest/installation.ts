@@ -174,7 +174,14 @@ export function installationOf(seed: number): Installation {
   for (let left = strain === 'nothing' ? dice.between(2, 5) : dice.between(4, 6); left > 0; left--) {
     applications.push(applicationOf(dice, { nodeCount, strain, earlier: applications }));
   }
-  return { seed, nodeCount, memoryMebibytes, applications };
+  return { seed, nodeCount, memoryMebibytes, applications: applications.map(withoutSharedLimit) };
+}
+
+/** An application with a part may get the messages of that part, and the reverse. Its publishers cannot keep a limit then. */
+function withoutSharedLimit(application: Application, _index: number, all: readonly Application[]): Application {
+  const isPartOf = (part: Application, whole: Application) => part.name.startsWith(`${whole.name}.`);
+  const isRelated = all.some((other) => isPartOf(other, application) || isPartOf(application, other));
+  return isRelated ? { ...application, queues: { ...application.queues, lengthMax: null } } : application;
 }
 
 /** Returns whether the application occupies the broker until the others are served. */
