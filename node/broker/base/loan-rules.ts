@@ -9,13 +9,15 @@
  *                          7/8   all loans
  *
  * Freed room goes to the oldest request that these limits admit. A request that waits for the loans of its own queue
- * keeps no other queue waiting.
+ * keeps no other queue waiting, and none keeps another one waiting while half of the vhost's room is free.
  */
 import { RESERVE_SHARE } from './shares.ts';
 
 /** Each vhost and queue may always have this many loans, so that neither one stuck client nor another vhost stops it. */
 const LOANS_MIN = 2;
 const QUEUE_SHARE = 1 / 2;
+/** Below this part of the vhost's room, there is no shortage for which a message would have to wait. */
+const AMPLE_SHARE = 1 / 2;
 const AHEAD_SHARE = 3 / 4;
 const VHOST_SHARE = 1 - RESERVE_SHARE;
 
@@ -30,8 +32,13 @@ export class Debt {
 export interface Terms {
   /** The loans of its queue. All pieces of a vhost count as one queue. */
   readonly debt: Debt;
-  /** True if the client may have other work first. */
-  readonly isAhead: boolean;
+  /** A client that is `holding` a delivery is probably busy. Whether one with `auto-ack` is busy never shows. */
+  readonly client: 'idle' | 'holding' | 'auto-ack';
+}
+
+/** Returns whether the client may have other work first. */
+export function isAhead({ client }: Terms): boolean {
+  return client !== 'idle';
 }
 
 /** The limit that stops a request. Those with `ahead` stop no idle client. */
@@ -51,11 +58,11 @@ export class Round {
   }
 
   /** Returns null if the request gets its loan. Call it for the requests in their order. */
-  limitOf({ debt, isAhead }: Terms, bytes: number): LoanLimit | null {
+  limitOf(terms: Terms, bytes: number): LoanLimit | null {
     if (this.isFull(this.vhost, VHOST_SHARE)) return 'vhost';
-    if (this.isFull(debt, QUEUE_SHARE)) return 'queue';
-    if (!isAhead) return null;
-    if (debt.count > 0 && !this.fitsAsFurther(debt, bytes)) return 'queue-ahead';
+    if (this.isFull(terms.debt, QUEUE_SHARE)) return 'queue';
+    if (!isAhead(terms) || this.isAmple(terms, bytes)) return null;
+    if (!this.fitsInQueue(terms.debt, bytes)) return 'queue-ahead';
     if (this.fitsInLine(bytes) || this.fitsBeside(bytes)) return null;
     this.isAheadTaken = true;
     return 'vhost-ahead';
@@ -63,7 +70,19 @@ export class Round {
 
   /** Returns how an admitted message counts. One that has passed the line takes none of the room that the line waits for. */
   countedAs(terms: Terms, bytes: number): Terms {
-    return !terms.isAhead || this.fitsInLine(bytes) ? terms : { debt: terms.debt, isAhead: false };
+    const { debt } = terms;
+    return !isAhead(terms) || (this.fitsInQueue(debt, bytes) && this.fitsInLine(bytes))
+      ? terms
+      : { debt, client: 'idle' };
+  }
+
+  /**
+   * A client that is `holding` becomes idle when it has done its work, so its message can wait until it fits. One with
+   * `auto-ack` never does, and would wait for the job of another worker.
+   */
+  private isAmple({ client }: Terms, bytes: number): boolean {
+    if (client === 'auto-ack') return !this.isFull(this.vhost, AMPLE_SHARE);
+    return this.vhost.bytes + bytes < AMPLE_SHARE * this.roomBytes;
   }
 
   private isFull({ count, bytes }: Debt, share: number): boolean {
@@ -71,7 +90,8 @@ export class Round {
   }
 
   /** A queue that has loans gets no further one ahead that would be in the way of idle clients. */
-  private fitsAsFurther(queue: Debt, bytes: number): boolean {
+  private fitsInQueue(queue: Debt, bytes: number): boolean {
+    if (queue.count === 0) return true;
     const { vhost, roomBytes } = this;
     return queue.bytes + bytes < QUEUE_SHARE * roomBytes && vhost.bytes + bytes < AHEAD_SHARE * roomBytes;
   }

@@ -9,7 +9,7 @@ import { type Clock, dueMs } from '../../../proto/base/time/clock.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { Claim } from './claim.ts';
 import type { DeadlineItem, Deadlines } from './deadlines.ts';
-import { Debt, type LoanLimit, Round, type Terms } from './loan-rules.ts';
+import { Debt, isAhead, type LoanLimit, Round, type Terms } from './loan-rules.ts';
 import type { NodeShares, Share } from './shares.ts';
 
 /** A larger message needs a loan. Every socket may have this much output in any case. */
@@ -149,7 +149,7 @@ export class Loans<Piece = never> implements DeadlineItem {
     const borrower = { connectionName };
     const terms = this.passing ?? this.tenantOf(vhost).terms;
     const previous = this.loans.get(this.lastCopies.get(receiver));
-    if (terms.isAhead && previous !== undefined) {
+    if (isAhead(terms) && previous !== undefined) {
       charge(previous, -1);
       enter(previous, 'loaded', terms);
     }
@@ -299,7 +299,7 @@ function blockOf(message: Message): object {
 }
 
 function newTenant<Piece>(share: Share): Tenant<Piece> {
-  const terms = { debt: new Debt(), isAhead: false };
+  const terms: Terms = { debt: new Debt(), client: 'idle' };
   return { share, claim: new Claim(share), chargedBytes: 0, waiting: new Set(), debt: new Debt(), terms };
 }
 
@@ -319,7 +319,7 @@ function limitOf<Piece>(waiting: Loan<Piece>): LoanLimit {
 /** Returns whether a loan counts for the limit that stops a waiting one. */
 function countsFor<Piece>(limit: LoanLimit, waiting: Loan<Piece>, { terms }: Loan<Piece>): boolean {
   if (limit === 'vhost') return true;
-  return limit === 'vhost-ahead' ? terms!.isAhead : terms!.debt === askedTerms(waiting).debt;
+  return limit === 'vhost-ahead' ? isAhead(terms!) : terms!.debt === askedTerms(waiting).debt;
 }
 
 function isAwaited<Piece>(loan: Loan<Piece>): boolean {
@@ -336,7 +336,7 @@ function charge<Piece>({ tenant, terms, bytes, state }: Loan<Piece>, sign: 1 | -
   tenant.chargedBytes += tenant.claim.add(sign * bytes);
   for (const debt of [tenant.debt, terms!.debt]) {
     debt.bytes += sign * bytes;
-    if (terms!.isAhead) debt.aheadBytes += sign * bytes;
+    if (isAhead(terms!)) debt.aheadBytes += sign * bytes;
     if (state !== 'foreign') debt.count += sign;
   }
 }

@@ -199,7 +199,8 @@ for (const node of ['a', 'b'] as const) {
         times(count, () => 'q'),
         options,
       );
-      assert.doesNotMatch(countsOf(busy), /0/);
+      assert.match(waitOf(scene, 'q')!.limit, /^queue/);
+      if ('prefetch' in options) assert.doesNotMatch(countsOf(busy), /0/);
       const other = new Worker(scene.two[node], 'other', { ...options, prefetch: 10 });
       await readAll(scene, other);
       assert.equal(other.deliveries.length, 4);
@@ -221,6 +222,34 @@ for (const node of ['a', 'b'] as const) {
       assert.ok(scene.two.a.broker.lent.bytes < 0.75 * LIKE_5_MB);
     });
   }
+
+  for (const [size, room] of [
+    ['a third', THREE_IN_ALL],
+    ['all', LARGE.length],
+  ] as const) {
+    test(`on node ${node}, a busy worker with automatic acknowledgements and ${size} of the room stops no other one of its queue`, async () => {
+      const scene = await sceneWith({ q: ['job', LARGE] }, [], room);
+      const busy = new Worker(scene.two[node], 'q', { isAutoAck: true });
+      await scene.settle();
+      const other = new Worker(scene.two[node], 'q', { isAutoAck: true });
+      await scene.settle();
+      for (let i = 0; i < 3; i++) new Client(scene.two.a).publish(LARGE, 'q', 1);
+      await readAll(scene, other);
+      assert.equal(countsOf([busy, other]), '23');
+    });
+  }
+
+  test(`on node ${node}, a message that waits for most of the room stops no batch worker while half of it is free`, async () => {
+    const queues = { busy: ['job', LARGE], huge: ['held', LARGE.repeat(7)], batches: times(3, () => LARGE) };
+    const scene = await sceneWith(queues, [], LIKE_5_MB);
+    const workers: Worker[] = [];
+    for (const name of Object.keys(queues)) {
+      workers.push(new Worker(scene.two[node], name, { prefetch: 10 }));
+      await readAll(scene);
+    }
+    await readAll(scene, workers[2]!);
+    assert.deepEqual([countsOf(workers), waitOf(scene, 'huge')?.limit], ['213', 'vhost-ahead']);
+  });
 
   test(`on node ${node}, workers that acknowledge before their job stop no other queue`, async () => {
     const scene = await sceneWith({ q: times(8, () => LARGE), other: [LARGE] }, [], LIKE_10_MB);

@@ -7,7 +7,7 @@
  */
 import type { Message } from '../../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
-import { Debt, type Terms } from '../../base/loan-rules.ts';
+import { Debt, isAhead, type Terms } from '../../base/loan-rules.ts';
 import type { Borrower, Loans, LoanWait } from '../../base/loans.ts';
 import type { QueueConsumer, Scheduler } from '../consumers/scheduler.ts';
 
@@ -19,8 +19,9 @@ export class LargeDeliveries implements Borrower<never> {
   next: QueuedMessage | null = null;
   state: 'none' | 'waiting' | 'lent' = 'none';
   private readonly debt = new Debt();
-  private readonly forIdle: Terms = { debt: this.debt, isAhead: false };
-  private readonly forBusy: Terms = { debt: this.debt, isAhead: true };
+  private readonly forIdle: Terms = { debt: this.debt, client: 'idle' };
+  private readonly forHolding: Terms = { debt: this.debt, client: 'holding' };
+  private readonly forAutoAck: Terms = { debt: this.debt, client: 'auto-ack' };
   /** The terms of the place in the line, or of the message that was admitted last. */
   terms = this.forIdle;
   private recallCount = 0;
@@ -43,8 +44,8 @@ export class LargeDeliveries implements Borrower<never> {
     // Another node gets a copy for each consumer, and a get may come from there.
     const isShared = consumer !== null && consumer.sink.settlesOnArrival !== true;
     if (isShared && item.message !== null && loans.isLent(item.message)) return true;
-    const terms = consumer !== null && mayBeBusy(consumer) ? this.forBusy : this.forIdle;
-    if (this.state === 'lent' && terms.isAhead && !this.terms.isAhead) this.forget(); // the idle client has gone
+    const terms = this.termsFor(consumer);
+    if (this.state === 'lent' && isAhead(terms) && !isAhead(this.terms)) this.forget(); // the idle client has gone
     if (this.state === 'lent') return true;
     const isChanged = terms !== this.terms;
     this.terms = terms;
@@ -61,9 +62,14 @@ export class LargeDeliveries implements Borrower<never> {
     return false;
   }
 
+  private termsFor(consumer: QueueConsumer | null): Terms {
+    if (consumer === null || !mayBeBusy(consumer)) return this.forIdle;
+    return consumer.request.isAutoAck ? this.forAutoAck : this.forHolding;
+  }
+
   /** Returns the consumer for the refused message. @param first the one whose turn it is */
   takerFor(first: QueueConsumer, isAutoAckOnly: boolean): QueueConsumer {
-    if (this.next === null || !mayBeBusy(first) || (this.state === 'lent' && this.terms.isAhead)) return first;
+    if (this.next === null || !mayBeBusy(first) || (this.state === 'lent' && isAhead(this.terms))) return first;
     return this.queue.scheduler.nextFree(isAutoAckOnly ? isIdleAutoAck : isIdle) ?? first;
   }
 
