@@ -32,7 +32,7 @@ export class Debt {
 export interface Terms {
   /** The loans of its queue. All pieces of a vhost count as one queue. */
   readonly debt: Debt;
-  /** A client that is `holding` a delivery is probably busy. Whether one with `auto-ack` is busy never shows. */
+  /** A client that is `holding` its latest delivery is probably busy. Whether one with `auto-ack` is busy never shows. */
   readonly client: 'idle' | 'holding' | 'auto-ack';
 }
 

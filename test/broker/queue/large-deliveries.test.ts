@@ -251,6 +251,27 @@ for (const node of ['a', 'b'] as const) {
     assert.deepEqual([countsOf(workers), waitOf(scene, 'huge')?.limit], ['213', 'vhost-ahead']);
   });
 
+  test(`on node ${node}, a worker that has settled its latest delivery is idle, although it holds an older one`, async () => {
+    const names = times(4, (i) => `q${i}`);
+    const backlogs = Object.fromEntries(names.map((name) => [name, ['job', 'job', LARGE]]));
+    const scene = await sceneWith({ ...backlogs, other: ['countdown', 'job', LARGE, 'job', LARGE] }, [], LIKE_10_MB);
+    const busy: Worker[] = [];
+    for (const name of names) {
+      busy.push(new Worker(scene.two[node], name, { prefetch: 3 }));
+      await scene.settle();
+    }
+    busy.at(-1)!.settle(); // it goes on with its second job
+    const other = new Worker(scene.two[node], 'other', { prefetch: 4 });
+    await readAll(scene, other);
+    assert.equal(countsOf([...busy, other]), '33322');
+    for (let i = 1; i < 4; i++) {
+      const { epoch, position } = other.deliveries[i]!;
+      other.queue('other').settle(other.holder, epoch, position, SettleOutcome.accept);
+      await readAll(scene, other);
+    }
+    assert.equal(countsOf([...busy, other]), '33325');
+  });
+
   test(`on node ${node}, workers that acknowledge before their job stop no other queue`, async () => {
     const scene = await sceneWith({ q: times(8, () => LARGE), other: [LARGE] }, [], LIKE_10_MB);
     const workers = [...times(8, () => 'q'), 'other'].map((name) => new Worker(scene.two[node], name));

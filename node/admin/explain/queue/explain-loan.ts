@@ -13,7 +13,7 @@ const HOLDERS: Record<LoanLimit, string> = {
   'queue-ahead': OF_QUEUE,
 };
 const IDLE_FIRST =
-  'the remaining memory is for idle consumers, and each free consumer of this queue holds a message or does not acknowledge';
+  'the remaining memory is for idle consumers, and each free consumer of this queue holds its latest message or does not acknowledge';
 
 export function explainLoan({ numbers }: QueueState): Finding | null {
   if (numbers?.loanWait === undefined) return null;

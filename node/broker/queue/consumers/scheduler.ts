@@ -14,6 +14,9 @@ import { shortList } from '../../../../proto/base/collections/short-lists.ts';
 import { invariant } from '../../../../proto/base/invariant.ts';
 import type { ConsumerSink, CreditQuestion, SubscribeRequest } from '../queue.ts';
 
+/** Stands for the position of a delivery that is settled. */
+export const SETTLED = -1;
+
 export class QueueConsumer {
   readonly request: SubscribeRequest;
   readonly sink: ConsumerSink;
@@ -21,6 +24,8 @@ export class QueueConsumer {
   isOpen = true;
   /** The number of unsettled deliveries. The holder updates it. */
   unsettledCount = 0;
+  /** The position of its latest delivery, or SETTLED. Null if this subscription has had none. The holder updates it. */
+  latestPosition: number | null = null;
   /** Its neighbours in the ring; null while it is in none. */
   next: QueueConsumer | null = null;
   previous: QueueConsumer | null = null;

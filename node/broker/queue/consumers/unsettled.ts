@@ -8,7 +8,7 @@ import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
 import { PositionMap } from '../collections/position-map.ts';
 import { Shelf } from '../pager/shelf.ts';
 import type { ConsumerSink, SubscribeRequest } from '../queue.ts';
-import type { QueueConsumer } from './scheduler.ts';
+import { type QueueConsumer, SETTLED } from './scheduler.ts';
 
 /** Maximum number of requeues in one turn: about a millisecond of work. */
 export const RETURNS_PER_TURN_MAX = 3_000;
@@ -112,7 +112,11 @@ export class Unsettled extends Shelf {
     holder.items.add(item);
     this.onDelivered(holder.id, item.position);
     this.holderIds?.set(item.position, holder.id);
-    if (holder.consumer !== null) holder.consumer.unsettledCount++;
+    const { consumer } = holder;
+    if (consumer !== null) {
+      consumer.unsettledCount++;
+      consumer.latestPosition = item.position;
+    }
     this.count++;
     this.bytes += item.bodyBytes;
     this.shelve(item);
@@ -137,7 +141,11 @@ export class Unsettled extends Shelf {
     const item = holder.items.get(position);
     if (item === null || item.epoch !== epoch) return null;
     holder.items.delete(position);
-    if (holder.consumer !== null) holder.consumer.unsettledCount--;
+    const { consumer } = holder;
+    if (consumer !== null) {
+      consumer.unsettledCount--;
+      if (consumer.latestPosition === position) consumer.latestPosition = SETTLED;
+    }
     this.exit(item);
     return item;
   }

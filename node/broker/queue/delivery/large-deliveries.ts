@@ -9,7 +9,7 @@ import type { Message } from '../../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
 import { Debt, isAhead, type Terms } from '../../base/loan-rules.ts';
 import type { Borrower, Loans, LoanWait } from '../../base/loans.ts';
-import type { QueueConsumer, Scheduler } from '../consumers/scheduler.ts';
+import { type QueueConsumer, type Scheduler, SETTLED } from '../consumers/scheduler.ts';
 
 /** The number of recalls, one per second, after which a queue gives up room that it has not used. */
 const RECALLS_MAX = 10;
@@ -120,8 +120,12 @@ export class LargeDeliveries implements Borrower<never> {
   }
 }
 
-/** Without acknowledgements, nothing tells when a consumer has finished a message. */
-function mayBeBusy({ request, unsettledCount, deliveredCount }: QueueConsumer): boolean {
+/**
+ * Without acknowledgements, nothing tells when a consumer has finished a message. One that has settled its latest delivery
+ * has only put the older ones aside, as Celery does for a countdown.
+ */
+function mayBeBusy({ request, unsettledCount, deliveredCount, latestPosition }: QueueConsumer): boolean {
+  if (!request.isAutoAck && latestPosition === SETTLED) return false;
   return (request.isAutoAck ? deliveredCount : unsettledCount) > 0;
 }
 
