@@ -47,6 +47,8 @@ export const numberColumns = [
   'taken',
   'work',
   'dead_letters_wait_for',
+  'dead_letters_waited_ms',
+  'messages_dlx_stranded',
   'large_message_waits_for',
 ] as const;
 
@@ -165,6 +167,8 @@ function numbersOf(row: NumberRow): QueueNumbers {
     ...(isObject(taken) && { taken: taken as TakenStatus }), // the same
     ...(isObject(work) && { work: work as WorkStatus }), // the same
     ...(typeof deadLettersWaitFor === 'string' && { deadLettersWaitFor }),
+    ...(typeof row.dead_letters_waited_ms === 'number' && { deadLettersWaitedMs: row.dead_letters_waited_ms }),
+    ...(Number(row.messages_dlx_stranded) > 0 && { strandedLetters: Number(row.messages_dlx_stranded) }),
     ...(isObject(loan) && { loanWait: loan as LoanWait }), // the same
     state: String(row.state),
     totals,

@@ -45,6 +45,9 @@ export interface QueueNumbers {
   readonly requeueLoop?: RequeueLoop;
   readonly taken?: TakenStatus;
   readonly deadLettersWaitFor?: string;
+  readonly deadLettersWaitedMs?: number;
+  /** The dead letters that wait only while there is room. They are not part of `unsettled`. */
+  readonly strandedLetters?: number;
   /** Why a large message of this queue waits for memory. */
   readonly loanWait?: LoanWait;
   readonly work?: WorkStatus;
@@ -75,6 +78,8 @@ export interface DeadLetterTarget {
   /** Null: each message keeps its own key. */
   readonly routingKey: string | null;
   readonly exists: boolean;
+  /** True if the exchange drops the letters that its bindings do not match. */
+  readonly isFilter?: boolean;
   /** Queues that get the dead letters. Null if that depends on the key or the headers of each message. */
   readonly queues: readonly string[] | null;
   /** The cycle of queues through which dead letters return, from this queue to this queue. Null if there is none. */
