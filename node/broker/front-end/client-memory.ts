@@ -11,7 +11,7 @@
  */
 import { Claim } from '../base/claim.ts';
 import type { Limits } from '../base/limits.ts';
-import type { NodeShares, Share } from '../base/shares.ts';
+import { type NodeShares, RESERVE_SHARE, type Share } from '../base/shares.ts';
 
 /** The connections of each vhost may hold this much input, whatever the others do. */
 const SPARE_BYTES_MIN = 1024 * 1024;
@@ -124,9 +124,11 @@ export class MemoryHolder extends Tally {
     return this.tenant.bytes < Math.max(SPARE_BYTES_MIN, this.memory.bytesMax - this.memory.bytes);
   }
 
-  /** True if it holds more than remains free. */
+  /** True if less than an eighth is free, and it holds more than that rest. This is the rule of the account. */
   get isLargeHolder(): boolean {
-    return this.bytes > Math.max(LARGE_HOLDER_BYTES_MIN, this.memory.bytesMax - this.memory.bytes);
+    const { bytesMax, bytes } = this.memory;
+    const freeBytes = bytesMax - bytes;
+    return freeBytes < RESERVE_SHARE * bytesMax && this.bytes > Math.max(LARGE_HOLDER_BYTES_MIN, freeBytes);
   }
 
   get isBeyondShare(): boolean {

@@ -199,7 +199,7 @@ for (const node of ['a', 'b'] as const) {
     const { two, asker, reply, closes, serve, pass } = slowConversation(node);
     for (let i = 1; i < 200; i++) {
       serve(200);
-      assert.ok(two.a.broker.clientMemory.bytes < 2_000_000);
+      assert.ok(two.a.broker.clientMemory.bytes < 3_300_000);
       pass(STALLED_MS - 1);
       reply.setFlow(true);
     }
@@ -208,12 +208,17 @@ for (const node of ['a', 'b'] as const) {
     assert.equal(two.a.broker.clientMemory.bytes, 0);
   });
 
+  test(`a busy client whose replies fit into the memory does not pause their server on node ${node}`, () => {
+    const { closes, isPaused, serve } = slowConversation(node);
+    assert.deepEqual([serve(30), isPaused(), closes], [30, false, []]);
+  });
+
   test(`a client that has stalled lets its server on node ${node} go on, and is closed at the limit`, () => {
     const { closes, isPaused, serve, pass } = slowConversation(node);
     const pausedAt = serve(60);
-    assert.ok(isPaused() && pausedAt < 25);
+    assert.ok(isPaused() && pausedAt < 34);
     pass(STALLED_MS);
-    assert.deepEqual([serve(30), closes], [30, []]);
+    assert.deepEqual([serve(34), closes], [34, []]);
     assert.equal(serve(60), 60);
     assert.match(closes.join(), /^open transactions and unread replies hold/);
   });
@@ -222,9 +227,9 @@ for (const node of ['a', 'b'] as const) {
     const { two, reply, closes, isPaused, serve, pass } = slowConversation(node);
     serve(60);
     pass(STALLED_MS);
-    serve(30);
+    serve(34);
     reply.setFlow(true);
-    assert.deepEqual([serve(60), isPaused()], [31, true]);
+    assert.deepEqual([serve(60), isPaused()], [35, true]);
     reply.close();
     two.settle();
     assert.deepEqual([isPaused(), closes, two.a.broker.clientMemory.bytes], [false, [], 0]);
