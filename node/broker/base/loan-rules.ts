@@ -70,10 +70,7 @@ export class Round {
 
   /** Returns how an admitted message counts. One that has passed the line takes none of the room that the line waits for. */
   countedAs(terms: Terms, bytes: number): Terms {
-    const { debt } = terms;
-    return !isAhead(terms) || (this.fitsInQueue(debt, bytes) && this.fitsInLine(bytes))
-      ? terms
-      : { debt, client: 'idle' };
+    return !isAhead(terms) || this.fitsInLine(bytes) ? terms : { debt: terms.debt, client: 'idle' };
   }
 
   /**
