@@ -322,6 +322,17 @@ async function readAll(scene: Scene, ...workers: readonly Worker[]): Promise<voi
   }
 }
 
+test('busy workers with automatic acknowledgements that come from another leader stop no idle consumer', async () => {
+  const names = [...times(12, (i) => `q${i}`), 'idle'];
+  const scene = await sceneWith(Object.fromEntries(names.map((name) => [name, [LARGE]])), [], LIKE_5_MB);
+  const workers: Worker[] = [];
+  for (const name of names) {
+    workers.push(new Worker(scene.two.a, name, { isAutoAck: true, wasActive: name !== 'idle' }));
+    await scene.settle();
+  }
+  assert.match(countsOf(workers), /^1+0+1$/);
+});
+
 test('smaller messages do not take the room for which a larger one waits', async () => {
   const names = times(8, (i) => `q${i}`);
   const backlogs = Object.fromEntries(names.map((name) => [name, ['job', ...times(4, () => LARGE)]]));

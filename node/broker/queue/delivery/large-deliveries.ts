@@ -125,8 +125,8 @@ export class LargeDeliveries implements Borrower<never> {
  * has only put the older ones aside, as Celery does for a countdown.
  */
 function mayBeBusy({ request, unsettledCount, deliveredCount, latestPosition }: QueueConsumer): boolean {
-  if (!request.isAutoAck && latestPosition === SETTLED) return false;
-  return (request.isAutoAck ? deliveredCount : unsettledCount) > 0;
+  if (request.isAutoAck) return deliveredCount > 0 || request.wasActive === true;
+  return unsettledCount > 0 && latestPosition !== SETTLED;
 }
 
 const isIdle = (consumer: QueueConsumer): boolean => !mayBeBusy(consumer);
