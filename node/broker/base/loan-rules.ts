@@ -25,6 +25,7 @@ const VHOST_SHARE = 1 - RESERVE_SHARE;
 export class Debt {
   /** Without the foreign loans, which would starve the queues of this node. */
   count = 0;
+  aheadCount = 0;
   bytes = 0;
   aheadBytes = 0;
 }
@@ -59,7 +60,10 @@ export class Round {
 
   /** Returns null if the request gets its loan. Call it for the requests in their order. */
   limitOf(terms: Terms, bytes: number): LoanLimit | null {
-    if (this.isFull(this.vhost, VHOST_SHARE)) return 'vhost';
+    const { vhost } = this;
+    // Foreign loans ask for no room, and may have taken the part that busy workers had to leave.
+    const isOnlyIdle = !isAhead(terms) && vhost.count === vhost.aheadCount;
+    if (this.isFull(vhost, VHOST_SHARE) && !isOnlyIdle) return 'vhost';
     if (this.isFull(terms.debt, QUEUE_SHARE)) return 'queue';
     if (!isAhead(terms) || this.isAmple(terms, bytes)) return null;
     if (!this.fitsInQueue(terms.debt, bytes)) return 'queue-ahead';

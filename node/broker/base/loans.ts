@@ -241,7 +241,8 @@ export class Loans<Piece = never> implements DeadlineItem {
     for (const loan of tenant.waiting) {
       const terms = askedTerms(loan);
       const limit = round.limitOf(terms, loan.bytes);
-      if (limit === 'vhost' || (limit === 'queue' && terms === tenant.terms)) break; // the same stops all others
+      const stopsAll = limit === 'vhost' ? !isAhead(terms) : limit === 'queue' && terms === tenant.terms;
+      if (stopsAll) break;
       if (limit !== null) continue;
       tenant.waiting.delete(loan);
       enter(loan, 'loading', round.countedAs(terms, loan.bytes));
@@ -336,8 +337,10 @@ function charge<Piece>({ tenant, terms, bytes, state }: Loan<Piece>, sign: 1 | -
   tenant.chargedBytes += tenant.claim.add(sign * bytes);
   for (const debt of [tenant.debt, terms!.debt]) {
     debt.bytes += sign * bytes;
-    if (isAhead(terms!)) debt.aheadBytes += sign * bytes;
     if (state !== 'foreign') debt.count += sign;
+    if (!isAhead(terms!)) continue;
+    debt.aheadBytes += sign * bytes;
+    debt.aheadCount += sign;
   }
 }
 

@@ -10,6 +10,7 @@ import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { Scene } from '../stream/scene.ts';
 import { Client } from '../support/client.ts';
+import { message } from '../support/messages.ts';
 import { NODE_A } from '../support/two-brokers.ts';
 import { queueDefinition, type World } from '../support/world.ts';
 
@@ -331,6 +332,23 @@ test('busy workers with automatic acknowledgements that come from another leader
     await scene.settle();
   }
   assert.match(countsOf(workers), /^1+0+1$/);
+});
+
+test('the unread messages of other leaders and those that are sent ahead leave one loan to idle consumers', async () => {
+  const names = times(3, (i) => `q${i}`);
+  const backlogs = Object.fromEntries(names.map((name) => [name, ['job', LARGE]]));
+  const scene = await sceneWith({ ...backlogs, waiting: ['job', LARGE], idle: [LARGE, LARGE] }, [], LIKE_10_MB);
+  for (const name of names) new Worker(scene.two.a, name, { prefetch: 2 });
+  await scene.settle();
+  for (let i = 0; i < 3; i++) scene.two.a.broker.output.keep({ vhost: '/' }, message('', 'far', { body: LARGE }));
+  const workers = [new Worker(scene.two.a, 'waiting', { prefetch: 2 })];
+  await scene.settle();
+  workers.push(...times(2, () => new Worker(scene.two.a, 'idle')));
+  await scene.settle();
+  assert.equal(countsOf(workers), '110');
+  workers[1]!.read();
+  await scene.settle();
+  assert.equal(countsOf(workers), '111');
 });
 
 test('smaller messages do not take the room for which a larger one waits', async () => {
