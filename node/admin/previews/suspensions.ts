@@ -1,14 +1,13 @@
 /** Names the bindings that topic permissions suspend or resume, for a preview and after the change. */
-import type { TopicPermissionDefinition } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { InternalPermissions } from '../../access/internal-permissions.ts';
 import { Slices } from '../../base/slices.ts';
 import { count } from '../../base/words.ts';
 import type { Binding } from '../../broker/exchange/binding.ts';
-import { bindingsUnder, isSuspended } from '../../broker/topology/suspensions.ts';
-import { describeBinding, TAKEOVER_ADVICE } from '../explain/route/explain-route.ts';
+import { bindingsUnder, describeBinding, isSuspended, TAKEOVER_ADVICE } from '../../broker/topology/suspensions.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
-import { named, note, warning } from './outcome.ts';
+import type { DeletionContext } from './deletion-preview.ts';
+import { labelled, named, note, type Outcome, warning } from './outcome.ts';
 
 /** Further bindings are only counted. */
 const NAMED_MAX = 100;
@@ -24,13 +23,19 @@ export async function previewSuspensions(grantees: Grantees, after: MetadataView
   ];
 }
 
-/** Returns the warnings after a topic permission was set. */
-export async function suspensionWarnings({ user, vhost }: TopicPermissionDefinition, objects: ObjectOperations) {
-  return warningsOf((await judge({ users: [user], vhost }, objects.declared, objects)).suspended, objects);
+/** Adds the bindings that route again when a user is deleted with its topic permissions. */
+export async function withResumedBindings(outcome: Outcome, user: string, { before, after, objects }: DeletionContext) {
+  const effects = [...outcome.effects];
+  const own = [...before.rows('topicPermissions')].filter((row) => row.user === user);
+  for (const vhost of new Set(own.map((row) => row.vhost)))
+    effects.push(
+      ...labelled(`In vhost '${vhost}'`, await previewSuspensions({ users: [user], vhost }, after, objects)),
+    );
+  return { ...outcome, effects };
 }
 
-/** Like `suspensionWarnings`, for the users of an import in one virtual host. */
-export async function importWarnings(grantees: Grantees, objects: ObjectOperations) {
+/** Returns the warnings after a change of the topic permissions or the bindings of these users. */
+export async function suspensionWarnings(grantees: Grantees, objects: ObjectOperations) {
   return warningsOf((await judge(grantees, objects.declared, objects)).suspended, objects);
 }
 
