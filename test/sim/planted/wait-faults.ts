@@ -19,8 +19,8 @@ export const WAIT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'shared room: a worker with automatic acknowledgements may be busy',
     file: 'node/broker/queue/delivery/large-deliveries.ts',
-    from: 'request.isAutoAck ? deliveredCount : unsettledCount',
-    to: 'unsettledCount',
+    from: 'deliveredCount > 0 || request.wasActive === true',
+    to: 'false',
     by: { habit: 'busy-auto-ack' },
   },
   {
