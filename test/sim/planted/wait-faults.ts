@@ -14,6 +14,13 @@ export const WAIT_FAULTS: readonly PlantedFault[] = [
     file: 'node/broker/base/loan-rules.ts',
     from: 'QUEUE_SHARE = 1 / 2',
     to: 'QUEUE_SHARE = 1',
+    by: { test: 'broker/queue/large-deliveries.test.ts' },
+  },
+  {
+    name: 'shared room: a worker that has settled its latest delivery is idle',
+    file: 'node/broker/queue/delivery/large-deliveries.ts',
+    from: ' && latestPosition !== SETTLED',
+    to: '',
     by: { habit: 'busy-workers' },
   },
   {

@@ -53,15 +53,18 @@ export const HONEST_HABITS = {
       });
     },
   },
-  /** Busy workers have a second large job in their sockets. An idle worker keeps one job, as Celery does for a countdown. */
+  /** Busy workers of one queue or several have a second large job in their sockets. An idle worker keeps one job, as Celery does for a countdown. */
   'busy-workers': {
     fills: 'memory',
     sizes: USUAL_ACCOUNT,
     plan(world, random) {
-      const queue = world.addQueue('busy');
       const count = 4 + random.below(2);
-      new Producer(world, queue, { bytes: 750 * KIB, count: 2 * count });
-      times(count, () => new Worker(world, queue, BUSY));
+      const queueCount = random.oneIn(2) ? count : 1;
+      times(queueCount, () => {
+        const queue = world.addQueue('busy');
+        new Producer(world, queue, { bytes: 750 * KIB, count: (2 * count) / queueCount });
+        times(count / queueCount, () => new Worker(world, queue, BUSY));
+      });
       idleWorker(world, 1);
     },
   },
