@@ -10,6 +10,7 @@ import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { Scene } from '../stream/scene.ts';
 import { Client } from '../support/client.ts';
+import { message } from '../support/messages.ts';
 import { NODE_A } from '../support/two-brokers.ts';
 import { queueDefinition, type World } from '../support/world.ts';
 
@@ -199,7 +200,8 @@ for (const node of ['a', 'b'] as const) {
         times(count, () => 'q'),
         options,
       );
-      assert.doesNotMatch(countsOf(busy), /0/);
+      assert.match(waitOf(scene, 'q')!.limit, /^queue/);
+      if ('prefetch' in options) assert.doesNotMatch(countsOf(busy), /0/);
       const other = new Worker(scene.two[node], 'other', { ...options, prefetch: 10 });
       await readAll(scene, other);
       assert.equal(other.deliveries.length, 4);
@@ -221,6 +223,55 @@ for (const node of ['a', 'b'] as const) {
       assert.ok(scene.two.a.broker.lent.bytes < 0.75 * LIKE_5_MB);
     });
   }
+
+  for (const [size, room] of [
+    ['a third', THREE_IN_ALL],
+    ['all', LARGE.length],
+  ] as const) {
+    test(`on node ${node}, a busy worker with automatic acknowledgements and ${size} of the room stops no other one of its queue`, async () => {
+      const scene = await sceneWith({ q: ['job', LARGE] }, [], room);
+      const busy = new Worker(scene.two[node], 'q', { isAutoAck: true });
+      await scene.settle();
+      const other = new Worker(scene.two[node], 'q', { isAutoAck: true });
+      await scene.settle();
+      for (let i = 0; i < 3; i++) new Client(scene.two.a).publish(LARGE, 'q', 1);
+      await readAll(scene, other);
+      assert.equal(countsOf([busy, other]), '23');
+    });
+  }
+
+  test(`on node ${node}, a message that waits for most of the room stops no batch worker while half of it is free`, async () => {
+    const queues = { busy: ['job', LARGE], huge: ['held', LARGE.repeat(7)], batches: times(3, () => LARGE) };
+    const scene = await sceneWith(queues, [], LIKE_5_MB);
+    const workers: Worker[] = [];
+    for (const name of Object.keys(queues)) {
+      workers.push(new Worker(scene.two[node], name, { prefetch: 10 }));
+      await readAll(scene);
+    }
+    await readAll(scene, workers[2]!);
+    assert.deepEqual([countsOf(workers), waitOf(scene, 'huge')?.limit], ['213', 'vhost-ahead']);
+  });
+
+  test(`on node ${node}, a worker that has settled its latest delivery is idle, although it holds an older one`, async () => {
+    const names = times(4, (i) => `q${i}`);
+    const backlogs = Object.fromEntries(names.map((name) => [name, ['job', 'job', LARGE]]));
+    const scene = await sceneWith({ ...backlogs, other: ['countdown', 'job', LARGE, 'job', LARGE] }, [], LIKE_10_MB);
+    const busy: Worker[] = [];
+    for (const name of names) {
+      busy.push(new Worker(scene.two[node], name, { prefetch: 3 }));
+      await scene.settle();
+    }
+    busy.at(-1)!.settle(); // it goes on with its second job
+    const other = new Worker(scene.two[node], 'other', { prefetch: 4 });
+    await readAll(scene, other);
+    assert.equal(countsOf([...busy, other]), '33322');
+    for (let i = 1; i < 4; i++) {
+      const { epoch, position } = other.deliveries[i]!;
+      other.queue('other').settle(other.holder, epoch, position, SettleOutcome.accept);
+      await readAll(scene, other);
+    }
+    assert.equal(countsOf([...busy, other]), '33325');
+  });
 
   test(`on node ${node}, workers that acknowledge before their job stop no other queue`, async () => {
     const scene = await sceneWith({ q: times(8, () => LARGE), other: [LARGE] }, [], LIKE_10_MB);
@@ -271,6 +322,34 @@ async function readAll(scene: Scene, ...workers: readonly Worker[]): Promise<voi
     for (const worker of workers) worker.read();
   }
 }
+
+test('busy workers with automatic acknowledgements that come from another leader stop no idle consumer', async () => {
+  const names = [...times(12, (i) => `q${i}`), 'idle'];
+  const scene = await sceneWith(Object.fromEntries(names.map((name) => [name, [LARGE]])), [], LIKE_5_MB);
+  const workers: Worker[] = [];
+  for (const name of names) {
+    workers.push(new Worker(scene.two.a, name, { isAutoAck: true, wasActive: name !== 'idle' }));
+    await scene.settle();
+  }
+  assert.match(countsOf(workers), /^1+0+1$/);
+});
+
+test('the unread messages of other leaders and those that are sent ahead leave one loan to idle consumers', async () => {
+  const names = times(3, (i) => `q${i}`);
+  const backlogs = Object.fromEntries(names.map((name) => [name, ['job', LARGE]]));
+  const scene = await sceneWith({ ...backlogs, waiting: ['job', LARGE], idle: [LARGE, LARGE] }, [], LIKE_10_MB);
+  for (const name of names) new Worker(scene.two.a, name, { prefetch: 2 });
+  await scene.settle();
+  for (let i = 0; i < 3; i++) scene.two.a.broker.output.keep({ vhost: '/' }, message('', 'far', { body: LARGE }));
+  const workers = [new Worker(scene.two.a, 'waiting', { prefetch: 2 })];
+  await scene.settle();
+  workers.push(...times(2, () => new Worker(scene.two.a, 'idle')));
+  await scene.settle();
+  assert.equal(countsOf(workers), '110');
+  workers[1]!.read();
+  await scene.settle();
+  assert.equal(countsOf(workers), '111');
+});
 
 test('smaller messages do not take the room for which a larger one waits', async () => {
   const names = times(8, (i) => `q${i}`);

@@ -14,13 +14,20 @@ export const WAIT_FAULTS: readonly PlantedFault[] = [
     file: 'node/broker/base/loan-rules.ts',
     from: 'QUEUE_SHARE = 1 / 2',
     to: 'QUEUE_SHARE = 1',
+    by: { test: 'broker/queue/large-deliveries.test.ts' },
+  },
+  {
+    name: 'shared room: a worker that has settled its latest delivery is idle',
+    file: 'node/broker/queue/delivery/large-deliveries.ts',
+    from: ' && latestPosition !== SETTLED',
+    to: '',
     by: { habit: 'busy-workers' },
   },
   {
     name: 'shared room: a worker with automatic acknowledgements may be busy',
     file: 'node/broker/queue/delivery/large-deliveries.ts',
-    from: 'request.isAutoAck ? deliveredCount : unsettledCount',
-    to: 'unsettledCount',
+    from: 'deliveredCount > 0 || request.wasActive === true',
+    to: 'false',
     by: { habit: 'busy-auto-ack' },
   },
   {
