@@ -123,6 +123,7 @@ export class Replica implements ReplicaLogListener {
     this.tail = new Tail(watermark + 1);
     for (const operation of operations) this.recover(operation);
     invariant(this.tail.at(last + 1) === null && watermark + operations.length === last, 'a log has no gap');
+    operations.length = 0; // the log would keep their messages for as long as the node runs
   }
 
   private recover(operation: Operation): void {

@@ -39,7 +39,7 @@ export function emptyStart(): ReplicaStart {
     last: -1,
     history: NONE,
     watermark: -1,
-    operations: NONE,
+    operations: [],
     publishers: NONE,
     holes: new PositionSet(),
     sync: null,

@@ -63,8 +63,8 @@ export interface RecoveredReplica {
   readonly history: readonly EpochStart[];
   /** Settles were applied up to this position. */
   readonly watermark: number;
-  /** All operations from watermark + 1 to last. Lost transient messages are `absent`. */
-  readonly operations: readonly Operation[];
+  /** All operations from watermark + 1 to last. Lost transient messages are `absent`. The reader empties the list. */
+  readonly operations: Operation[];
   /** The publishers at the watermark. */
   readonly publishers: readonly PublisherRow[];
   /**
