@@ -154,8 +154,9 @@ export interface Publisher {
    * @param message from `MessageValidator`, with the address of the route (a moved message may keep its former one)
    * @param token identifies the publish in `onPublishDone`; greater than all earlier tokens of this publisher
    * @param isMandatory true if the publisher gets the message back if it has no route
+   * @param isRetained true if the caller stores the message itself. `explain` then does not report a missing route
    */
-  publish(route: Route, message: Message, token: number, isMandatory?: boolean): PublishResult;
+  publish(route: Route, message: Message, token: number, isMandatory?: boolean, isRetained?: boolean): PublishResult;
   /** True if the last mandatory message has no route, but its result is that of an exchange that keeps it for later bindings. */
   readonly isOnlyKept: boolean;
   /**

@@ -156,7 +156,13 @@ export class BrokerPublisher implements Publisher {
     return route.generation === this.context.topology.generation;
   }
 
-  publish(route: PublisherRoute, message: Message, token: number, isMandatory = false): PublishResult {
+  publish(
+    route: PublisherRoute,
+    message: Message,
+    token: number,
+    isMandatory = false,
+    isRetained = false,
+  ): PublishResult {
     if (isMandatory) this.isOnlyKept = false;
     if (!message.isIdempotent) {
       message.publisherId = 0; // a message that is moved still has the publisher of its former queue
@@ -165,11 +171,11 @@ export class BrokerPublisher implements Publisher {
     const counters = route.exchange.counters;
     counters.publishIn++;
     const lines = route.linesFor(message);
-    if (lines === null) return this.publishByMessage(route, message, token, isMandatory);
+    if (lines === null) return this.publishByMessage(route, message, token, isMandatory, isRetained);
     if (lines.length > 1) message.retain();
     counters.publishOut += lines.length;
     this.meters.onPublish(this.identity.vhost, message, lines.length);
-    return lines.length === 0 ? this.unroutable(route) : this.writer.write(lines, message, token);
+    return lines.length === 0 ? this.unroutable(route, isRetained) : this.writer.write(lines, message, token);
   }
 
   wouldRoute(route: PublisherRoute, message: Message | null): boolean {
@@ -267,6 +273,7 @@ export class BrokerPublisher implements Publisher {
     message: Message,
     token: number,
     isMandatory: boolean,
+    isRetained: boolean,
   ): PublishResult {
     message.retain(); // reply consumers and the firehose may read it too
     const matches = this.walk(route, message);
@@ -295,7 +302,7 @@ export class BrokerPublisher implements Publisher {
       this.context.firehose.trace(route.vhost, { type: 'published', identity, channelNumber, message, queues });
     }
     if (lines.length > 0) return this.writer.write(lines, message, token);
-    return replies > 0 ? PublishResult.accepted : this.unroutable(route);
+    return replies > 0 ? PublishResult.accepted : this.unroutable(route, isRetained);
   }
 
   private onReplySent(nodeId: string | null): void {
@@ -316,7 +323,8 @@ export class BrokerPublisher implements Publisher {
     this.isOnlyKept = kept.length > 0;
   }
 
-  private unroutable({ exchange, address }: PublisherRoute): PublishResult {
+  private unroutable({ exchange, address }: PublisherRoute, isRetained: boolean): PublishResult {
+    if (isRetained) return PublishResult.unroutable;
     exchange.unroutable ??= new UnroutableKeys();
     exchange.unroutable.record(address.routingKey, this.context.clock.monotonicMs());
     return PublishResult.unroutable;

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { type Channel, connect } from 'amqplib';
+import type { Finding } from '../../../node/admin/explain/finding-types.ts';
 import type { StartNodeOptions } from '../../../node/index.ts';
 import { RECORD_BYTES_MAX } from '../../../node/plugins/mqtt/retained/record-writer.ts';
 import { ReasonCode } from '../../../proto/mqtt/errors.ts';
@@ -289,4 +290,17 @@ test('a filter matches the same retained and live messages if topics have dots',
     }
     assert.deepEqual(retained, live, filter);
   }
+});
+
+test('explain reports a message without a subscriber as deleted only if it is not retained', async (t) => {
+  const { api, client, topics, port } = await start(t);
+  const will = { topic: 'will', payload: Buffer.from('gone'), qos: 1, retain: true } as const;
+  (await RawMqttClient.connect(port, { clientId: 'device', will })).socket.destroy();
+  for (const qos of [0, 1, 2] as const) await client.publish(`kept${qos}`, 'x', { qos, retain: true });
+  await eventually(4, async () => (await topics()).length);
+  await client.publish('lost', 'x', { qos: 1 });
+  const { findings } = await api.ok('GET', '/api/explain/cluster');
+  const { sentence, evidence } = findings.find(({ code }: Finding) => code === 'unroutable');
+  assert.match(sentence, /At least 1 message reached no queue/);
+  assert.match(evidence.join(), /^routing key 'lost'/);
 });

@@ -196,7 +196,7 @@ export class Publishing implements PublisherSink, RetainSink, ExactlyOncePublish
     const publish: PendingPublish = { token, qos, packetId, bytes, missingAnswers, reasonCode: ReasonCode.success };
     this.pending.add(publish);
     this.pendingBytes += bytes;
-    const result = this.publisher.publish(route, message, token);
+    const result = this.publisher.publish(route, message, token, false, isRetained);
     if (result === PublishResult.unroutable) {
       publish.reasonCode = ReasonCode.noMatchingSubscribers;
       if (!isRetained) this.counters.dropped++;

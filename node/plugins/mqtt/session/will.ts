@@ -125,7 +125,7 @@ async function publish(
       else resolve(true);
     });
     const message = create();
-    const result = publisher.publish(route, message, 1);
+    const result = publisher.publish(route, message, 1, false, will.isRetain);
     if (result !== PublishResult.pending) onPublishDone(1, result !== PublishResult.rejected);
     else if (publisher.queuesFor(route, message).some((queue) => queue.hasLeaderEnded)) void stored.then(onDown);
     const [isStored, isConfirmed] = await Promise.all([stored, confirmed]);
