@@ -5,8 +5,8 @@
 
 import { type ExchangeDefinition, type NodeDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import { AmqpError } from '../../../proto/amqp091/errors.ts';
-import { fieldTable, plainTable } from '../../../proto/amqp091/plain-table.ts';
-import { encodeProperties } from '../../../proto/amqp091/properties.ts';
+import { fieldTable } from '../../../proto/amqp091/plain-table.ts';
+import { encodeProperties, headersOf } from '../../../proto/amqp091/properties.ts';
 import { resourceText } from '../../../proto/base/text/resource-text.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import type { Message } from '../../../proto/entry/message.ts';
@@ -47,6 +47,7 @@ import { explainQueue } from './queue/explain-queue.ts';
 import { consumerStateColumns, type LeaderRows, numberColumns, queueStateOf, verdictsOf } from './queue/queue-facts.ts';
 import { walkDeadLetters } from './route/dead-letter-walk.ts';
 import { type ExpectedBinding, explainRoute } from './route/explain-route.ts';
+import { type Headers, headerMisses, nearestHeaderBindings } from './route/header-misses.ts';
 import { nearBinding } from './route/near-binding.ts';
 import { storingSteps, walkRoute } from './route/route-walk.ts';
 import type { ClosedQueue } from './walk-types.ts';
@@ -203,13 +204,17 @@ export class ExplainOperations {
     const storing = new Map(storingSteps(walk).map((step) => [step.exchange, step.type]));
     const tasks = storing.size === 0 ? [] : await this.parts.tasks({ vhost: vhostName, skipsGauges: true });
     const closedQueues = await this.closedQueues(vhost, walk.queues);
+    const fields = new Map(headersOf(message.bytes, message.propertiesStart, message.propertiesEnd));
     const explanation = explainRoute({
       vhost: vhostName,
       exchange: name,
       routingKey,
       isInternal: definition.isInternal,
-      headers,
       walk,
+      nearestHeaderBindings: (reached) => {
+        const found = vhost.exchanges.get(reached);
+        return found === undefined ? [] : nearestHeaderBindings(found, fields);
+      },
       closedQueues,
       ofTasks: tasks
         .filter((task) => storing.get(task.name) === task.kind)
@@ -217,7 +222,9 @@ export class ExplainOperations {
       knownKeys: name === '' ? [...vhost.queues.keys().take(KNOWN_KEYS_MAX)] : this.keysOf(definition),
       near: nearBinding(exchange, routingKey),
       expected:
-        queue === null ? null : { queue, exists: vhost.queues.has(queue), bindings: this.bindingsTo(vhost, queue) },
+        queue === null
+          ? null
+          : { queue, exists: vhost.queues.has(queue), bindings: this.bindingsTo(vhost, queue, fields) },
       publisher: user === null ? null : publisherOf(view, user, question, routingKeys, exchange.hasTopicPermissions),
     });
     return { ...explanation, closedQueues, deadLetters: walkDeadLetters(vhost, walk.queues, question, messageWith) };
@@ -242,13 +249,13 @@ export class ExplainOperations {
     return [...keys];
   }
 
-  private bindingsTo(vhost: Vhost, queue: string): readonly ExpectedBinding[] {
+  private bindingsTo(vhost: Vhost, queue: string, headers: Headers): readonly ExpectedBinding[] {
     const bindings = [...this.parts.view.bindingsTo(vhost.name, 'queue', queue)];
     return bindings.map(({ source, routingKey, arguments: table }) => ({
       exchange: source,
       exchangeType: vhost.exchanges.get(source)?.definition.type ?? '',
       routingKey,
-      headers: plainTable(table),
+      headerMisses: headerMisses(table, headers),
     }));
   }
 

@@ -2,7 +2,7 @@
 
 import { isUtf8 } from 'node:buffer';
 import type { FieldValue } from '../../../proto/amqp091/field-table.ts';
-import { type PlainValue, plainTable } from '../../../proto/amqp091/plain-table.ts';
+import { type PlainValue, plainTable, plainValue } from '../../../proto/amqp091/plain-table.ts';
 import { decodeProperties, type Properties } from '../../../proto/amqp091/properties.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { PeekedMessage } from './message-operations.ts';
@@ -61,6 +61,14 @@ export function headerTypesJson({ headers }: Properties): Readonly<Record<string
     ...(binary.length > 0 && { binary_headers: plainTable(binary.map(([name, value]) => [name, inHex(value)])) }),
     ...(integers.length > 0 && { integer_headers: integers.map(([name]) => name) }),
   };
+}
+
+/** Returns a value as JSON in which an integer beyond 2^53 is a number with all its digits. */
+export function exactJson(value: FieldValue): string {
+  if (value.t === 'A') return `[${value.v.map(exactJson).join()}]`;
+  if (value.t === 'F')
+    return `{${value.v.map(([name, member]) => `${JSON.stringify(name)}:${exactJson(member)}`).join()}}`;
+  return value.t === 'l' ? String(value.v) : JSON.stringify(plainValue(value));
 }
 
 /** Text with control characters other than white space counts as bytes. */

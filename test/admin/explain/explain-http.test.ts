@@ -100,3 +100,17 @@ test('explain route agrees with a publish to a full queue, and to a delayed exch
     assert.equal((await api.request('POST', `/api/exchanges/%2F/${exchange}/publish`, message)).json.routed, answer);
   }
 });
+
+test('a route names the headers that do not match, and begins with the nearest binding', async (context) => {
+  const { api, channel } = await startWithChannel(context);
+  for (const name of ['far', 'near']) await channel.assertQueue(name);
+  await channel.bindQueue('far', 'amq.headers', '', { 'x-match': 'any', kind: 'zip', signed: null });
+  await channel.bindQueue('near', 'amq.headers', '', { kind: 'pdf', size: 10, 'x-ignored': 1 });
+  const query = `queue=near&headers=${JSON.stringify({ kind: 'pdf', size: '10' })}`;
+  const [missed, result] = (await api.ok('GET', `/api/explain/route/%2F/amq.headers?${query}`)).findings;
+  assert.deepEqual(missed.evidence, [`bound to exchange 'amq.headers', but header 'size' is "10" (expected 10)`]);
+  assert.deepEqual(result.evidence.slice(1), [
+    `binding to queue 'near': header 'size' is "10" (expected 10)`,
+    `binding to queue 'far': header 'kind' is "pdf" (expected "zip"), header 'signed' is missing (expected any value)`,
+  ]);
+});

@@ -21,8 +21,8 @@ export interface ExpectedBinding {
   readonly exchange: string;
   readonly exchangeType: string;
   readonly routingKey: string;
-  /** Arguments of a binding of a headers exchange. */
-  readonly headers: Readonly<Record<string, unknown>>;
+  /** Why the headers of the message do not match it. Only a headers exchange compares them. */
+  readonly headerMisses: readonly string[];
 }
 
 export interface RouteState {
@@ -30,8 +30,9 @@ export interface RouteState {
   readonly exchange: string;
   readonly routingKey: string;
   readonly isInternal: boolean;
-  readonly headers: Readonly<Record<string, unknown>>;
   readonly walk: RouteWalk;
+  /** Describes the bindings of a headers exchange that are nearest to a match. It is empty for other types. */
+  nearestHeaderBindings(exchange: string): readonly string[];
   readonly closedQueues: readonly ClosedQueue[];
   /** The findings about the tasks for which the message is stored. */
   readonly ofTasks: readonly Finding[];
@@ -127,7 +128,10 @@ function isOpenEnded({ steps }: RouteWalk): boolean {
 
 function result(route: RouteState): Finding {
   const { walk } = route;
-  const evidence = walk.steps.map(describeStep);
+  const evidence = walk.steps.flatMap((step) => [
+    describeStep(step),
+    ...(step.matchCount === 0 ? route.nearestHeaderBindings(step.exchange) : []),
+  ]);
   const queues = [...new Set(walk.queues).difference(new Set(route.closedQueues.map(({ name }) => name)))];
   if (queues.length > 0) {
     const text = walk.isRandom
@@ -248,7 +252,7 @@ function expected(route: RouteState): Finding | null {
   );
 }
 
-function whyNot({ walk, routingKey, headers }: RouteState, queue: string, binding: ExpectedBinding): string {
+function whyNot({ walk, routingKey }: RouteState, queue: string, binding: ExpectedBinding): string {
   const { exchange, exchangeType } = binding;
   const bound = `bound to exchange '${exchange}' with key '${binding.routingKey}'`;
   const step = walk.steps.find((one) => one.exchange === exchange);
@@ -258,9 +262,7 @@ function whyNot({ walk, routingKey, headers }: RouteState, queue: string, bindin
   if (own !== undefined) return `${bound}, which a topic permission of user '${own.user}' suspends`;
   const owner = step.separated.find((one) => isIt(one.binding))?.owner;
   if (owner !== undefined) return `${bound}, but the routing key belongs to user '${owner}'`;
-  if (exchangeType === 'headers') {
-    return `bound to exchange '${exchange}' with headers ${JSON.stringify(binding.headers)}, which do not match ${JSON.stringify(headers)}`;
-  }
+  if (exchangeType === 'headers') return `bound to exchange '${exchange}', but ${binding.headerMisses.join(', ')}`;
   if (exchangeType.startsWith('x-')) return `${bound}, which the type ${exchangeType} does not choose for this message`;
   return `${bound}, which does not match '${routingKey}'`;
 }
