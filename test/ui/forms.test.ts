@@ -14,6 +14,13 @@ const click = (name: string) => page.getByRole('button', { name, exact: true }).
 const fill = (label: string, text: string) => page.getByLabel(label, { exact: true }).fill(text);
 const see = (text: string) => page.getByText(text).waitFor();
 
+/** Declares a queue, and publishes one message with these properties to it. */
+async function publish(queue: string, properties: object): Promise<void> {
+  await api.ok('PUT', `/api/queues/%2F/${queue}`, { durable: true });
+  const message = { routing_key: queue, properties, payload: `body in ${queue}`, payload_encoding: 'string' };
+  await api.ok('POST', '/api/exchanges/%2F/amq.default/publish', message);
+}
+
 test('a new virtual host cannot end with a space', async () => {
   await open('#/vhosts');
   await click('Add virtual host…');
@@ -93,6 +100,15 @@ test('the row of a group pauses it, and gives it limits', async () => {
   await page.getByRole('button', { name: 'Pause shop' }).waitFor();
   await page.getByRole('table', { name: 'Largest groups' }).getByRole('link', { name: 'shop' }).click();
   await see('Ack of amq.ctag');
+});
+
+test('a large integer in a nested header has no quotes, and the filter finds the header as it is shown', async () => {
+  const digits = '9007199254740993';
+  await publish('nested', { headers: { order: { ids: [JSON.rawJSON(digits)], text: digits } } });
+  const shown = `order: {"ids":[${digits}],"text":"${digits}"}`;
+  await open(`#/queues/%2F/nested/messages?header=${encodeURIComponent(shown.replace(': ', '='))}`);
+  await page.getByText('body in nested').click();
+  await see(shown);
 });
 
 test('a tab follows a change of its tags, and a login in another tab', async () => {

@@ -52,15 +52,24 @@ export function propertiesJson({ headers, ...others }: Properties): Readonly<Rec
 
 /**
  * Describes the headers that JSON would show as text, if there are any. `binary_headers` has those with bytes, in hex.
- * `integer_headers` names the integers beyond 2^53.
+ * `integer_headers` names the integers beyond 2^53. `json_headers` has the arrays and tables with such integers as JSON text.
  */
 export function headerTypesJson({ headers }: Properties): Readonly<Record<string, PlainValue>> {
   const binary = (headers ?? []).filter(([, value]) => hasBytes(value));
-  const integers = (headers ?? []).filter(([, value]) => value.t === 'l' && typeof value.v === 'string');
+  const large = (headers ?? []).filter(([, value]) => hasLargeInteger(value));
+  const integers = large.filter(([, value]) => value.t === 'l');
+  const nested = large.filter(([, value]) => value.t !== 'l').map(([name, value]) => [name, exactJson(inHex(value))]);
   return {
     ...(binary.length > 0 && { binary_headers: plainTable(binary.map(([name, value]) => [name, inHex(value)])) }),
     ...(integers.length > 0 && { integer_headers: integers.map(([name]) => name) }),
+    ...(nested.length > 0 && { json_headers: Object.fromEntries(nested) }),
   };
+}
+
+function hasLargeInteger(value: FieldValue): boolean {
+  if (value.t === 'A') return value.v.some(hasLargeInteger);
+  if (value.t === 'F') return value.v.some(([, member]) => hasLargeInteger(member));
+  return value.t === 'l' && typeof value.v === 'string';
 }
 
 /** Returns a value as JSON in which an integer beyond 2^53 is a number with all its digits. */

@@ -12,7 +12,7 @@ import { DEFAULT_EXCHANGE_ALIAS } from '../../broker/base/names.ts';
 import { preconditionFailed } from '../../broker/base/refusal.ts';
 import type { GroupKey } from '../../broker/queue/groups/group-key.ts';
 import type { Place } from '../../broker/queue/inspection/browser.ts';
-import { bodyRange, inHex } from './content.ts';
+import { bodyRange, exactJson, inHex } from './content.ts';
 import type { Selection } from './message-operations.ts';
 
 const IDS_MAX = 1000;
@@ -118,8 +118,10 @@ function hasHeaders(message: Message, wanted: Selection['headers'], groupKey: Gr
     if (name === ':correlation_id') return Boolean(text) && properties.correlationId?.toString() === text;
     const field = findField(table, name);
     if (field === null) return false;
-    const values = [plainValue(field), plainValue(inHex(field))];
-    return text === null || values.some((value) => text === value || text === JSON.stringify(value));
+    if (text === null) return true;
+    const shown = inHex(field);
+    const values = [plainValue(field), plainValue(shown)];
+    return values.some((value) => text === value || text === JSON.stringify(value)) || text === exactJson(shown);
   });
 }
 

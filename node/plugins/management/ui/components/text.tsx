@@ -89,14 +89,14 @@ const NEEDS_QUOTES = /^$|^["[{]|^(true|false|null)$|^-?\d+(\.\d+)?(e[+-]?\d+)?$/
 
 interface PairsProps {
   readonly of: object | null | undefined;
-  /** The API sends integers beyond 2^53 as text. These are their names; by default, all with 16 to 19 digits. */
-  readonly integers?: readonly string[];
+  /** The names of values that the API sends as JSON text, for integers beyond 2^53. By default, all with 16 to 19 digits. */
+  readonly inJson?: readonly string[];
 }
 
 /** Arguments, headers or a policy definition, with one line for each name. */
-export function Pairs({ of, integers }: PairsProps) {
+export function Pairs({ of, inJson }: PairsProps) {
   const isBare = (name: string, text: string): boolean =>
-    !NEEDS_QUOTES.test(text) || (/^-?\d{16,19}$/.test(text) && (integers?.includes(name) ?? true));
+    !NEEDS_QUOTES.test(text) || (inJson?.includes(name) ?? /^-?\d{16,19}$/.test(text));
   return (
     <>
       {Object.entries(of ?? {}).map(([name, value]) => (

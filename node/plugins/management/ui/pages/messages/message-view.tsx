@@ -44,11 +44,12 @@ interface MessageViewProps {
 export function MessageView(props: MessageViewProps) {
   const { vhost, message, facts = [] } = props;
   const { headers: plain, ...properties } = message.properties;
-  const headers = { ...plain, ...message.binary_headers };
+  const headers = { ...plain, ...message.binary_headers, ...message.json_headers };
+  const inJson = [...(message.integer_headers ?? []), ...Object.keys(message.json_headers ?? {})];
   const { 'x-death': _history, ...otherHeaders } = headers;
   const deaths = deathsOf(message);
-  const pairs = (values: object) =>
-    Object.keys(values).length > 0 && <Pairs of={values} integers={message.integer_headers ?? []} />;
+  const pairs = (values: object, names: readonly string[] = []) =>
+    Object.keys(values).length > 0 && <Pairs of={values} inJson={names} />;
   return (
     <div class="message">
       <Body {...props} />
@@ -60,7 +61,7 @@ export function MessageView(props: MessageViewProps) {
           ...facts,
           ['Dead-lettered', deaths.length > 0 && <History vhost={vhost} deaths={deaths} />],
           ['Properties', pairs(properties)],
-          ['Headers', pairs(deaths.length > 0 ? otherHeaders : headers)],
+          ['Headers', pairs(deaths.length > 0 ? otherHeaders : headers, inJson)],
         ]}
       />
     </div>

@@ -13,6 +13,7 @@ export interface Message {
   readonly binary_headers?: Values;
   /** The headers whose digits are a number, not a text. */
   readonly integer_headers?: readonly string[];
+  readonly json_headers?: Readonly<Record<string, string>>;
   /** The size of the whole body. `payload` may be shorter. */
   readonly payload_bytes: number;
   readonly payload: string;
