@@ -111,6 +111,15 @@ test('a large integer in a nested header has no quotes, and the filter finds the
   await see(shown);
 });
 
+test('a pasted id finds its message despite the spaces around it', async () => {
+  await publish('pasted', { message_id: 'm-1', correlation_id: 'c-1' });
+  await open('#/queues/%2F/pasted/messages?message_id=none');
+  await fill('Message id', 'm-1 ');
+  await fill('Correlation id', ' c-1');
+  await click('Search');
+  await see('body in pasted');
+});
+
 test('a tab follows a change of its tags, and a login in another tab', async () => {
   await addUser(api, 'eve', '.*', '.*');
   const tab = await newPage({ user: 'eve', password: 'secret' });

@@ -53,6 +53,7 @@ function withZone(start: string): string {
 /** Converts what the user may have copied from the page. */
 function conditionOf(name: Condition, text: string): string {
   if (name === 'from') return withZone(text.trim());
+  if (name === 'message_id' || name === 'correlation_id') return text.trim();
   if (name === 'header') return text.replace(/^([^=]*?): /, '$1=');
   return name === 'exchange' && text === titleOf('') ? DEFAULT_EXCHANGE : text;
 }
