@@ -120,6 +120,16 @@ test('a pasted id finds its message despite the spaces around it', async () => {
   await see('body in pasted');
 });
 
+test('a cluster name of only spaces is refused', async () => {
+  const before = await api.ok('GET', '/api/cluster-name');
+  await open('#/cluster-name');
+  await click('Rename…');
+  await fill('Name', '  ');
+  await click('Rename cluster');
+  await see('not only spaces');
+  assert.deepEqual(await api.ok('GET', '/api/cluster-name'), before);
+});
+
 test('a tab follows a change of its tags, and a login in another tab', async () => {
   await addUser(api, 'eve', '.*', '.*');
   const tab = await newPage({ user: 'eve', password: 'secret' });

@@ -94,6 +94,7 @@ export function obstacleOf(command: Command): string | null {
 export function settingProblems(command: Command, view: MetadataView, pluginKeys: PolicyKeys): Problems {
   switch (command.type) {
     case 'set-cluster-name':
+      if (view.get('cluster', 'cluster')?.name === command.name) return [];
       return [refusalOf(() => clusterNameOf(command.name))];
     case 'put-policy': {
       const { policy, isOperator } = command;

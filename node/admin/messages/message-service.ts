@@ -350,13 +350,16 @@ export class MessageService {
   }
 }
 
-function checkTransfer({ action, target, selection, countMax, ratePerSecond }: TransferRequest): void {
+function checkTransfer({ action, queue, target, selection, countMax, ratePerSecond }: TransferRequest): void {
   checkSelection(selection);
   if (action === 'delete' && target !== null) throw preconditionFailed('delete: expected no target');
   if (action === 'delete' && isEverything(selection) && countMax === null) {
     throw preconditionFailed('delete: expected ids, a filter or a count. To delete all messages, purge the queue');
   }
   if (action !== 'delete' && target === null) throw preconditionFailed(`${action}: expected a target`);
+  if (action === 'move' && target?.type === 'queue' && target.name === queue) {
+    throw preconditionFailed(`move: expected another queue than '${queue}' as the target`);
+  }
   if (countMax !== null && countMax < 1) throw preconditionFailed('count: expected at least 1');
   if (ratePerSecond !== null && ratePerSecond < 1) throw preconditionFailed('rate: expected at least 1');
 }

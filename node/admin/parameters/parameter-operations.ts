@@ -234,6 +234,10 @@ function isDeeperThan(levels: number, value: unknown): boolean {
 
 /** @throws AdminRefusal invalid */
 export function clusterNameOf(value: unknown): string {
-  if (typeof value === 'string' && value !== '' && Buffer.byteLength(value) <= CLUSTER_NAME_BYTES_MAX) return value;
-  throw new AdminRefusal('invalid', `cluster name: expected a string of 1 to ${CLUSTER_NAME_BYTES_MAX} bytes`);
+  if (typeof value === 'string' && value.trim() !== '' && Buffer.byteLength(value) <= CLUSTER_NAME_BYTES_MAX)
+    return value;
+  throw new AdminRefusal(
+    'invalid',
+    `cluster name: expected a string of 1 to ${CLUSTER_NAME_BYTES_MAX} bytes, not only spaces`,
+  );
 }

@@ -116,6 +116,7 @@ test('a transfer needs its permissions and a request without mistakes', async (c
     [reader, 'move', { target: { exchange: 'amq.direct' } }, 401, /exchange 'amq.direct'/],
     [writer, 'move', { target }, 401, /queue 'from'/],
     [writer, 'delete', { count: 1 }, 401, /queue 'from'/],
+    [api, 'move', { target: { queue: 'from' } }, 400, /expected another queue than 'from'/],
     [api, 'move', { target: { queue: 'none' } }, 404, /no queue 'none'/],
     [api, 'move', { target: { queue: 'to', origin: true } }, 400, /target: expected/],
     [api, 'move', { target, dryrun: true }, 400, /unknown field 'dryrun'/],
