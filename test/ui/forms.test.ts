@@ -2,10 +2,11 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { after, test } from 'node:test';
+import { connect } from 'amqplib';
 import { addUser } from '../plugins/management/messages/support.ts';
 import { amqpClient } from '../plugins/management/objects/support.ts';
 import { startApiNode } from '../plugins/management/support/api.ts';
-import { startBrowser } from './support/ui.ts';
+import { GUEST, startBrowser } from './support/ui.ts';
 
 const { api, node } = await startApiNode({ after }, { plugins: ['rabbitmq_shovel'] });
 const { page, open, newPage, url } = await startBrowser({ after }, `http://127.0.0.1:${api.port}/`);
@@ -128,6 +129,42 @@ test('a cluster name of only spaces is refused', async () => {
   await click('Rename cluster');
   await see('not only spaces');
   assert.deepEqual(await api.ok('GET', '/api/cluster-name'), before);
+});
+
+test('an error toast goes away after half a minute', async () => {
+  await publish('gone', {});
+  const tab = await newPage(GUEST);
+  await tab.clock.install();
+  await tab.route('**/api/preview/**', (route) => route.fulfill({ status: 400, json: { reason: 'it is refused' } }));
+  await open('#/queues/%2F/gone', tab);
+  await tab.getByRole('button', { name: 'Purge…' }).click();
+  const toast = tab.locator('.toasts').getByText('it is refused');
+  await toast.waitFor();
+  await tab.clock.fastForward(6000);
+  assert.ok(await toast.isVisible());
+  await tab.clock.fastForward(24_000);
+  await toast.waitFor({ state: 'detached' });
+  await tab.close();
+});
+
+test('the deletion of a user is marked as a loss only if an exclusive queue has messages', async () => {
+  await api.ok('PUT', '/api/users/owner', { password: 'secret', tags: '' });
+  await api.ok('PUT', '/api/permissions/%2F/owner', { configure: '.*', read: '.*', write: '.*' });
+  const connection = await connect(`amqp://owner:secret@127.0.0.1:${node.ports.amqp}`);
+  const channel = await connection.createConfirmChannel();
+  await channel.assertQueue('own', { exclusive: true });
+  for (const [sentence, losses] of [
+    ['No message is lost.', 0],
+    ['1 message will be lost', 1],
+  ] as const) {
+    await open('#/users/owner');
+    await click('Delete…');
+    await see(sentence);
+    assert.equal(await page.getByRole('dialog').locator('.badge.bad').count(), losses);
+    channel.sendToQueue('own', Buffer.from('x'));
+    await channel.waitForConfirms();
+  }
+  await connection.close();
 });
 
 test('a tab follows a change of its tags, and a login in another tab', async () => {

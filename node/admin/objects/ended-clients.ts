@@ -20,5 +20,6 @@ export async function queuesEndingWith(
     ({ owner, vhost, name }) =>
       pids.has(`<${owner?.connectionId}>`) || byQueue.get(rowKey(vhost, name))?.every(isEnding),
   );
-  return { deleted, count: sumOf(await survey.queues(deleted, ['messages']), 'messages') };
+  const rows = await survey.queues(deleted, ['messages']);
+  return { deleted, count: sumOf(rows, 'messages'), areEmpty: rows.every(({ messages }) => messages === 0) };
 }

@@ -114,9 +114,15 @@ export async function userLoss(user: string, { before, survey, user: caller }: D
   return { summary, effects, dropped_messages: ended.count };
 }
 
-export function endedEffect({ deleted, count: lost }: Awaited<ReturnType<typeof queuesEndingWith>>): Effect | false {
+export function endedEffect({
+  deleted,
+  count: lost,
+  areEmpty,
+}: Awaited<ReturnType<typeof queuesEndingWith>>): Effect | false {
   const queues = named(deleted, 'exclusive or auto-delete queue');
-  return deleted.length > 0 && problem('queues-deleted', `${count(lost, 'message')} will be lost with ${queues}.`);
+  if (deleted.length === 0) return false;
+  if (areEmpty) return warning('queues-deleted', `Deletes ${queues}. No message is lost.`);
+  return problem('queues-deleted', `${count(lost, 'message')} will be lost with ${queues}.`);
 }
 
 export async function parameterLoss(key: ParameterKey, context: DeletionContext): Promise<Outcome> {

@@ -8,14 +8,15 @@ interface Toast {
 }
 
 const SHOWN_MS = 5000;
+const ERROR_SHOWN_MS = 30_000;
 const TOASTS_MAX = 3;
 const toasts = signal<readonly Toast[]>([]);
 
-/** An error remains until the user dismisses it. */
+/** An error is shown for longer, and the user can dismiss it. */
 export function toast(text: ComponentChildren, { isError = false } = {}): void {
   const added = { text, isError };
   toasts.value = [...toasts.value.filter((other) => other.text !== text), added].slice(-TOASTS_MAX);
-  if (!isError) setTimeout(() => dismiss(added), SHOWN_MS);
+  setTimeout(() => dismiss(added), isError ? ERROR_SHOWN_MS : SHOWN_MS);
 }
 
 export function Toasts() {

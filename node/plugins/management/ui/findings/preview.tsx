@@ -19,6 +19,7 @@ export interface Review {
 
 /** Rows in a confirmation, which should fit on the screen together with its buttons. */
 const CONFIRMED_OBJECTS_MAX = 3;
+const CONFIRMED_WARNINGS = ['consumers-end', 'queues-deleted'];
 const BADGES = {
   problem: { tone: 'bad', children: 'Loss' },
   warning: { tone: 'warn', children: 'Warning' },
@@ -82,7 +83,7 @@ export function reviewOf(preview: Preview, verb: string): Review {
   const loss = dropped + expiring > 0 && bound + plural(dropped + expiring, 'message');
   return {
     preview,
-    isSafe: preview.effects.every(({ severity, code }) => severity !== 'problem' && code !== 'consumers-end'),
+    isSafe: preview.effects.every(({ severity, code }) => severity !== 'problem' && !CONFIRMED_WARNINGS.includes(code)),
     text: <PreviewResult preview={{ ...preview, objects: preview.objects.slice(0, CONFIRMED_OBJECTS_MAX) }} />,
     button: loss ? `${verb} and drop ${loss}` : verb,
   };
