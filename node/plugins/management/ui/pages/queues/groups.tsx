@@ -24,10 +24,11 @@ const columnsOf = ({ vhost, name }: QueueName): readonly Column<MessageGroup>[] 
       ),
   },
   { title: 'Waiting', isNumber: true, cell: ({ waiting }) => <Count value={waiting} /> },
-  { title: 'Running', isNumber: true, cell: ({ running }) => <Count value={running} /> },
-  { title: 'Oldest', isNumber: true, cell: ({ oldest_ms }) => formatDuration(oldest_ms ?? undefined) },
+  { title: 'Running', isNumber: true, priority: 2, cell: ({ running }) => <Count value={running} /> },
+  { title: 'Oldest', isNumber: true, priority: 2, cell: ({ oldest_ms }) => formatDuration(oldest_ms ?? undefined) },
   {
     title: 'Settings',
+    isWrapped: true,
     cell: ({ settings }) =>
       Object.entries(settings ?? {})
         .map(([name, value]) => (value === true ? name : `${name} ${value}`))
