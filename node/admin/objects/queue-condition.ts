@@ -14,9 +14,9 @@ import type { State } from '../states.ts';
 import type { QueueRow } from './queue-row.ts';
 import { awaitedReplicas, isMinority, unservedState } from './replica-rows.ts';
 
-/** A consumer that has taken a message within this time is working, however many it holds. */
-export const QUICK_MS = 5000;
-/** A consumer is slow if it has held a delivery for this long, and stuck if it has taken no further one either. */
+/** Consumers that take no message for this long are slow, if no message of their queue has been acknowledged yet. */
+const FIRST_ACK_MS = 5000;
+/** The time that a consumer may need for one message. It is stuck if it takes no further one for this long. */
 export const SLOW_MS = 60_000;
 /** A queue is nearly full when it has reached this fraction of a limit. */
 export const NEARLY_FULL = 0.9;
@@ -89,8 +89,32 @@ export function isAllHeld(status: Pick<QueueStatus, 'ready' | 'work'> | null): b
 
 /** A queue at its limit of unacknowledged messages is held up on purpose. */
 function isSlow({ queue }: QueueRow, status: QueueStatus): boolean {
-  if (status.work?.heldBy !== 'max-unacked' && heldUpMs(queue, status) >= QUICK_MS) return true;
-  return longestHeldMs(queue, status) >= SLOW_MS;
+  if (queue === null) return false;
+  const isAtLimit = status.work?.heldBy === 'max-unacked';
+  if (!isAtLimit && heldUpMs(queue, status) >= patienceMs(acknowledged(queue.counters))) return true;
+  if (status.unsettled === 0) return false;
+  if ((ledQueueOf(queue)?.taken()?.oldestMs ?? 0) >= SLOW_MS) return true;
+  return queue.consumers().some((consumer) => isLate(consumer, consumer.oldestUnsettledMs));
+}
+
+/**
+ * Returns for how long the consumers of a queue may take no message without a warning.
+ * @param acknowledgedCount null if it is unknown
+ */
+export function patienceMs(acknowledgedCount: number | null): number {
+  return acknowledgedCount === 0 ? FIRST_ACK_MS : SLOW_MS;
+}
+
+/**
+ * Returns whether a consumer has held its oldest message for too long. If it is at its limit and keeps taking messages,
+ * each one waits in the client for all earlier ones, so the allowed time grows with their number.
+ */
+export function isLate(
+  { stalledMs, unsettled }: Pick<ConsumerStatus, 'stalledMs' | 'unsettled'>,
+  oldestMs: number | null,
+): boolean {
+  const isWorking = (stalledMs ?? SLOW_MS) < SLOW_MS;
+  return oldestMs !== null && oldestMs >= SLOW_MS * (isWorking ? unsettled : 1);
 }
 
 /** Returns the age of the oldest unsettled delivery, or 0. */
@@ -135,5 +159,5 @@ export function standstillMs(
 /** Returns `stuck` if a consumer cannot take the messages that wait for it, and `slow` if it only holds an old one. */
 export function consumerConditionOf(consumer: ConsumerStatus, readyCount: number): 'stuck' | 'slow' | null {
   if (readyCount > 0 && consumer.isActive && (consumer.stalledMs ?? 0) >= SLOW_MS) return 'stuck';
-  return (consumer.oldestUnsettledMs ?? 0) >= SLOW_MS ? 'slow' : null;
+  return isLate(consumer, consumer.oldestUnsettledMs) ? 'slow' : null;
 }

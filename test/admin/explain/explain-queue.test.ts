@@ -29,6 +29,8 @@ function tooFew(...followers: readonly ReturnType<typeof replica>[]) {
 }
 
 const full = consumer({ unsettled: 50, oldestMs: 3000, stalledMs: 3000 });
+const totals = { published: 100, acknowledged: 0, expired: 0, deadLettered: 0, deadLettersLost: 0 };
+const neverAcknowledged = numbers({ totals });
 const stuck = { ...full, oldestMs: MINUTE, stalledMs: MINUTE };
 
 const situations: readonly (readonly [
@@ -96,8 +98,25 @@ const situations: readonly (readonly [
     'Clients hold 1 unacknowledged message from basic.get or from a cancelled consumer; the oldest for 1 minute.',
   ],
   [
-    'a consumer at its prefetch may be slow or stuck',
-    { consumers: [{ ...full, oldestMs: 30_000, stalledMs: 30_000 }] },
+    'a worker needs half a minute for each job',
+    {
+      numbers: numbers({ totals: { ...totals, acknowledged: 1 } }),
+      consumers: [{ ...full, oldestMs: 25 * MINUTE, stalledMs: 30_000 }],
+    },
+    'note',
+    'prefetch',
+    '1 consumer, with 50 of 50 messages unacknowledged; the oldest for 25 minutes by connection X.',
+  ],
+  [
+    'a busy worker has forgotten a message',
+    { consumers: [{ ...full, oldestMs: 50 * MINUTE }] },
+    'warning',
+    'slow-acknowledgement',
+    '1 consumer has kept a message without acknowledging it; the oldest for 50 minutes by connection X.',
+  ],
+  [
+    'a consumer at its prefetch has never acknowledged',
+    { numbers: neverAcknowledged, consumers: [{ ...full, oldestMs: 30_000, stalledMs: 30_000 }] },
     'warning',
     'prefetch',
     '1 consumer, with 50 of 50 messages unacknowledged; the oldest for 30 seconds by connection X.',
@@ -118,7 +137,7 @@ const situations: readonly (readonly [
   ],
   [
     'a receiver is late with its credit',
-    { consumers: [consumer({ noCreditMs: 5000 })] },
+    { numbers: neverAcknowledged, consumers: [consumer({ noCreditMs: 5000 })] },
     'warning',
     'no-credit',
     'The receiver of connection X has given no credit for 5 seconds.',

@@ -60,6 +60,7 @@ const situations: readonly (readonly [what: string, Partial<QueueState>, finding
     /other clients of this queue.*memory is for idle consumers/,
   ],
   ['a busy group', { ...hot, ...holding(10) }, 'note group-blocked', /90 of them in group 'k'/],
+  ['a group behind a large prefetch', { ...hot, ...holding(100_000, 50, 1000) }, 'note group-blocked', /90 of them/],
   ['a stuck group', { ...hot, ...holding(90_000) }, `warning group-blocked,${SLOW}`, /close-connection/],
   [
     'the share beside a stuck queue',

@@ -6,6 +6,7 @@ import { MetadataState } from '../../../cluster/metadata/state.ts';
 import type { QueueRow } from '../../../node/admin/objects/queue-row.ts';
 import type { QueueReplicas } from '../../../node/admin/objects/replica-rows.ts';
 import { queueColumns } from '../../../node/admin/tables/columns.ts';
+import { QueueCounters } from '../../../node/broker/meters/queue-counters.ts';
 import type { QueueStatus } from '../../../node/broker/queue/queue.ts';
 
 interface Described {
@@ -107,11 +108,14 @@ test('the progress of a synchronisation is a number, also if an older leader rep
 });
 
 test('the condition names the most serious problem of consumers and replicas', () => {
-  const full = { isActive: true, oldestUnsettledMs: 60_000, stalledMs: 60_000 };
+  const full = { isActive: true, unsettled: 100, oldestUnsettledMs: 60_000, stalledMs: 60_000 };
   const busy = { ...full, oldestUnsettledMs: 50_000, stalledMs: 10 };
   const slow = { ...busy, stalledMs: 5000 };
-  for (const [replicas, consumers, expected] of [
+  for (const [replicas, consumers, expected, ack = 0] of [
     ['a b c', [busy], null],
+    ['a b c', [{ ...busy, oldestUnsettledMs: 100_000, stalledMs: 1000 }], null, 1],
+    ['a b c', [{ ...busy, unsettled: 1, oldestUnsettledMs: 9000, stalledMs: 9000 }], null, 1],
+    ['a b c', [full], 'stuck', 1],
     ['a b c', [full, busy], 'slow'],
     ['a b c', [{ ...full, stalledMs: null }], 'slow'],
     ['a b c', [{ ...busy, stalledMs: 59_999 }], 'slow'],
@@ -127,10 +131,11 @@ test('the condition names the most serious problem of consumers and replicas', (
     ['a b c?', [busy], 'unsynchronised'],
   ] as const) {
     const row = rowOf({ replicas });
+    const counters = Object.assign(new QueueCounters(), { ack });
     const live = {
       definition: { ...row.definition, arguments: [] },
       status: { ...row.status!, consumers: consumers.length },
-      queue: { consumers: () => consumers } as unknown as QueueRow['queue'], // only the members that the column reads
+      queue: { consumers: () => consumers, counters } as unknown as QueueRow['queue'], // only the members that the column reads
     };
     assert.deepEqual(shown({ ...row, ...live }, 'condition'), [expected], JSON.stringify([replicas, consumers]));
   }

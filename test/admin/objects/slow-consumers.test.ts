@@ -5,7 +5,7 @@ import { SLOW_MS } from '../../../node/admin/objects/queue-condition.ts';
 import { slowConsumersOf } from '../../../node/admin/objects/slow-consumers.ts';
 import type { Topology } from '../../../node/broker/topology/topology.ts';
 
-const FULL = { isActive: true, oldestUnsettledMs: SLOW_MS, stalledMs: SLOW_MS };
+const FULL = { isActive: true, unsettled: 100, oldestUnsettledMs: SLOW_MS, stalledMs: SLOW_MS };
 
 /** Returns the conditions of one connection that has a consumer on each of the queues. */
 async function conditions(...queues: readonly (readonly [ready: number, consumer: object])[]): Promise<string[]> {
@@ -23,7 +23,8 @@ for (const [what, ready, consumer, expected] of [
   ['does not read its socket', 1, { oldestUnsettledMs: null }, ['stuck q0']],
   ['holds an old message while none waits', 0, {}, ['slow q0']],
   ['holds an old message and can take more', 1, { stalledMs: null }, ['slow q0']],
-  ['holds an old message, but keeps taking others', 1, { stalledMs: 10 }, ['slow q0']],
+  ['works through a large prefetch', 1, { stalledMs: 10 }, []],
+  ['keeps taking messages, but has forgotten one', 1, { stalledMs: 10, oldestUnsettledMs: 100 * SLOW_MS }, ['slow q0']],
   ['holds only young messages', 1, { oldestUnsettledMs: SLOW_MS - 1, stalledMs: SLOW_MS - 1 }, []],
   ['waits behind the single active consumer', 1, { isActive: false, unsettled: 0, oldestUnsettledMs: null }, []],
 ] as const) {

@@ -4,7 +4,14 @@
 
 import { isSubscriptionQueue } from '../../../../cluster/metadata/subscription-queue.ts';
 import { count, duration, names } from '../../../base/words.ts';
-import { deliverableOf, isAllHeld, QUICK_MS, SLOW_MS, shortestStallMs } from '../../objects/queue-condition.ts';
+import {
+  deliverableOf,
+  isAllHeld,
+  isLate,
+  patienceMs,
+  SLOW_MS,
+  shortestStallMs,
+} from '../../objects/queue-condition.ts';
 import { unaffectedConsumers } from '../../vhosts/work-warnings.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 import { closeConnection } from '../fixes.ts';
@@ -116,6 +123,11 @@ function canTake(consumer: ConsumerState): boolean {
   return consumer.isOpen && consumer.noCreditMs === null && !isAtPrefetch(consumer);
 }
 
+/** Returns whether messages wait, and no consumer has taken one for longer than a job may need. */
+function isHeldUp(numbers: QueueState['numbers'], active: readonly ConsumerState[]): boolean {
+  return deliverableOf(numbers) > 0 && shortestStallMs(active) >= patienceMs(numbers?.totals?.acknowledged ?? null);
+}
+
 /**
  * Explains that consumers cannot take the messages that wait. Busy ones are in this state most of the time, whatever
  * limits them. So the consumer that was served last decides the severity.
@@ -127,7 +139,7 @@ function stalled({ numbers }: QueueState, active: readonly ConsumerState[]): Fin
   const [code, text, remedy] = limitOf(limited, active.length);
   const evidence = limited.slice(0, 5).map(describe);
   const stalledMs = shortestStallMs(active);
-  if (stalledMs < QUICK_MS) {
+  if (!isHeldUp(numbers, active)) {
     return note(code, text, evidence, `This is normal for busy consumers. If the queue grows, ${remedy}.`);
   }
   const advice = `Check why the application takes no more messages. If it only needs more time, ${remedy}. Closing its connection returns the messages to the queue.`;
@@ -191,8 +203,8 @@ function nearTimeout({ settings }: QueueState, active: readonly ConsumerState[])
 }
 
 function slow({ numbers }: QueueState, active: readonly ConsumerState[]): Finding | null {
-  if (deliverableOf(numbers) > 0 && shortestStallMs(active) >= QUICK_MS) return null; // `stalled` reports this
-  const late = active.filter(({ oldestMs }) => oldestMs !== null && oldestMs >= SLOW_MS);
+  if (isHeldUp(numbers, active)) return null; // `stalled` reports this
+  const late = active.filter((consumer) => isLate(consumer, consumer.oldestMs));
   const oldest = oldestOf(late);
   if (oldest === null) return null;
   const text = `${count(late.length, 'consumer')} ${late.length === 1 ? 'has' : 'have'} kept a message without acknowledging it${oldestText(late)}.`;

@@ -6,7 +6,7 @@
 import { count, duration } from '../../../base/words.ts';
 import type { WorkStatus } from '../../../broker/queue/queue.ts';
 import type { AsideLimit } from '../../../broker/queue/queue-share.ts';
-import { deliverableOf, SLOW_MS, shortestStallMs } from '../../objects/queue-condition.ts';
+import { deliverableOf, isLate, SLOW_MS, shortestStallMs } from '../../objects/queue-condition.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 import { closeConnection, resume } from '../fixes.ts';
 import { originOf, type QueueState } from './queue-state.ts';
@@ -169,7 +169,7 @@ function groups(queue: QueueState): Finding | null {
       : `consumer '${consumer.tag}' of connection ${consumer.connection} has the current message of this group`,
     `${count(work.groups, 'group')} in progress, by ${originOf(queue, 'x-message-group-by')}`,
   ];
-  if (holder !== undefined && (holder.oldestMs ?? 0) >= SLOW_MS) {
+  if (holder !== undefined && isLate(holder, holder.oldestMs)) {
     const advice = `That consumer has kept a message for ${duration(holder.oldestMs ?? 0)}. Check why it does not acknowledge.`;
     return warning('group-blocked', text, evidence, advice, [closeConnection(holder, queue.consumers)]);
   }
