@@ -12,7 +12,7 @@ import type { NodeConfig } from '../../config/config.ts';
 import { type AskedCluster, ClusterQuestions } from './cluster-questions.ts';
 import { type HistoryTimes, historyTimes, noTimes } from './history-times.ts';
 import { churnNames, layouts } from './layouts.ts';
-import { addMeasured, type Measured, nothingMeasured, statisticsOf } from './measured.ts';
+import { addMeasured, forgetLengths, type Measured, nothingMeasured, statisticsOf } from './measured.ts';
 import type {
   Counters,
   History,
@@ -35,6 +35,8 @@ export class ClusterStatistics implements StatisticsOperations {
   readonly ratesMode: StatisticsOperations['ratesMode'];
   readonly retention: StatisticsOperations['retention'];
   private readonly parts: StatisticsParts;
+  /** Since when each member is known to be down (Unix ms), by name. */
+  private downSinceMs: ReadonlyMap<string, number> = new Map();
 
   constructor(parts: StatisticsParts) {
     const { ratesMode, sampleRetention } = parts.values;
@@ -42,6 +44,13 @@ export class ClusterStatistics implements StatisticsOperations {
     this.parts = parts;
     this.ratesMode = ratesMode;
     this.retention = { global: agesOf('global'), basic: agesOf('basic'), detailed: agesOf('detailed') };
+  }
+
+  /** Records which members are down. Call it with each pass of the sampler. */
+  watchMembers(nowMs: number): void {
+    const { questions } = this.ask(null);
+    const down = questions.members().filter((member) => !questions.isRunning(member));
+    this.downSinceMs = new Map(down.map(({ name }) => [name, this.downSinceMs.get(name) ?? nowMs]));
   }
 
   async objects(
@@ -55,6 +64,7 @@ export class ClusterStatistics implements StatisticsOperations {
     const measured = await (isClients ? questions.clients(kind, wanted) : questions.named(kind, wanted));
     const byKey = new Map<string, ObjectStatistics>();
     for (const [key, object] of measured) {
+      if (kind === 'vhosts') this.forgetIncomplete(object, questions, times);
       byKey.set(key, this.shown(statisticsOf(layouts[kind], object, times)));
       if (byKey.size % 1000 === 0) await nextTurn();
     }
@@ -69,6 +79,7 @@ export class ClusterStatistics implements StatisticsOperations {
       questions.totals(vhosts),
       vhosts === null ? this.churn(churnTimes) : null,
     ]);
+    this.forgetIncomplete(measured, questions, times);
     const { messageStats, counters } = this.shown(statisticsOf(layouts.vhosts, measured, times));
     return {
       messageStats: messageStats ?? {},
@@ -120,6 +131,13 @@ export class ClusterStatistics implements StatisticsOperations {
   private ask(history: History | null): { readonly questions: ClusterQuestions; readonly times: HistoryTimes } {
     const times = history === null ? noTimes : historyTimes(history, this.parts.clock.wallMs());
     return { questions: new ClusterQuestions(this.parts, times), times };
+  }
+
+  /** Leaves out the total lengths from the time in which a silent member was running: only it knows its part. */
+  private forgetIncomplete(totals: Measured, { silentNodes }: ClusterQuestions, { lengths }: HistoryTimes): void {
+    if (lengths === null) return;
+    for (const name of silentNodes)
+      forgetLengths(layouts.vhosts, totals, lengths, this.downSinceMs.get(name) ?? Infinity);
   }
 
   private shown(statistics: ObjectStatistics): ObjectStatistics {

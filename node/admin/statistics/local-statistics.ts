@@ -107,7 +107,7 @@ export class LocalStatistics {
   private ofQueue(queue: LiveQueue, times: HistoryTimes, isViewed: boolean): Measured {
     if (isViewed) this.sampler.queues.view(queue.counters);
     readQueue(queue, this.queueRow);
-    return measure(layouts.queues, this.queueRow, this.sampler.queues.find(queue.counters), times);
+    return measure(layouts.queues, this.queueRow, this.sampler.samplesOfQueue(queue), times);
   }
 
   private ofExchange({ counters }: Exchange, times: HistoryTimes, isViewed: boolean): Measured {

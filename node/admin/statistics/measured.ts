@@ -78,6 +78,12 @@ export function addMeasured(layout: Layout, sum: Measured, other: Measured): voi
   addNumbers(sum.rates, other.rates);
 }
 
+/** Marks the lengths up to a time as unknown. */
+export function forgetLengths(layout: Layout, { samples }: Measured, times: SampleTimes, untilMs: number): void {
+  const knownCount = Math.max(0, Math.ceil((times.untilMs - untilMs) / times.incrementMs));
+  for (const column of layout.ranges.lengths) samples[column]!.fill(null, knownCount);
+}
+
 function oldestValue({ samples, values }: Measured, column: number): number {
   return samples[column]!.reduce<number>((newer, sample) => sample ?? newer, values[column]!);
 }

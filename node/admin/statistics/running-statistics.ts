@@ -10,7 +10,6 @@ import { ClusterStatistics, type StatisticsParts } from './cluster-statistics.ts
 import { layouts } from './layouts.ts';
 import { LocalStatistics } from './local-statistics.ts';
 import { type FiguresParts, NodeFigures } from './node-figures.ts';
-import type { StatisticsOperations } from './operations.ts';
 import { Sampler } from './sampler.ts';
 import { Sampling } from './sampling.ts';
 import { answerStatistics, type StatisticsQuestion } from './statistics-answers.ts';
@@ -30,7 +29,7 @@ export interface RunningStatisticsParts
 }
 
 export class RunningStatistics {
-  readonly operations: StatisticsOperations;
+  readonly operations: ClusterStatistics;
   private readonly parts: RunningStatisticsParts;
   private readonly sampler: Sampler;
   private readonly local: LocalStatistics;
@@ -89,6 +88,7 @@ export class RunningStatistics {
   private *pass(nowMs: number): Generator<void> {
     const isMemoryLow = this.parts.status().alarms.includes('memory');
     this.figures.sample(nowMs);
+    this.operations.watchMembers(nowMs);
     yield* this.sampler.pass(nowMs, isMemoryLow);
   }
 }

@@ -79,6 +79,8 @@ export class Sampler implements EndedCounters {
     'beginPass' | 'bytes' | 'count' | 'isTight' | 'shrink' | 'sweep'
   >[];
   private readonly node: TieredSamples;
+  /** The first pass of each queue that this node has taken over from a former leader. */
+  private readonly takenOverMs = new WeakMap<QueueCounters, number>();
   private readonly vhosts = new Map<string, Totals>();
   /** The totals of deleted vhosts. */
   readonly deleted = newVhostRow();
@@ -122,7 +124,7 @@ export class Sampler implements EndedCounters {
     }
     let count = 0;
     for (const { queue } of this.broker.topology.queuesById.values()) {
-      if (queue.isLed && !isInternalQueue(queue.definition)) this.sampleQueue(queue);
+      if (queue.isLed && !isInternalQueue(queue.definition)) this.sampleQueue(queue, nowMs);
       if (++count % SLICE_COUNT === 0) yield;
     }
     for (const { exchanges } of this.broker.topology.vhosts.values()) {
@@ -161,6 +163,16 @@ export class Sampler implements EndedCounters {
   samplesOf(only: readonly string[] | null): Samples {
     if (only === null) return this.node;
     return new SampleSum(only.flatMap((vhost) => this.vhosts.get(vhost)?.samples ?? []));
+  }
+
+  /** Returns the samples of a queue. Its values under a former leader are unknown. */
+  samplesOfQueue(queue: LiveQueue): Samples {
+    const samples = this.queues.find(queue.counters);
+    const sinceMs = this.isNewlyLed(queue) ? Infinity : (this.takenOverMs.get(queue.counters) ?? 0);
+    return {
+      readRates: (into) => samples?.readRates(into),
+      readAt: (timeMs, into) => timeMs >= sinceMs && (samples?.readAt(timeMs, into) ?? true),
+    };
   }
 
   /** Returns the current totals of each vhost. Above `PRESENT_COUNT_MAX` objects, returns those of the last pass. */
@@ -205,8 +217,14 @@ export class Sampler implements EndedCounters {
     return totals;
   }
 
-  private sampleQueue(queue: LiveQueue): void {
+  /** Returns whether a queue has had a former leader, and no pass has found it on this node. */
+  private isNewlyLed({ definition, counters }: LiveQueue): boolean {
+    return definition.epoch > 1 && this.queues.find(counters) === null && !this.takenOverMs.has(counters);
+  }
+
+  private sampleQueue(queue: LiveQueue, nowMs: number): void {
     const { queueRow, queueChange } = this;
+    if (this.isNewlyLed(queue)) this.takenOverMs.set(queue.counters, nowMs);
     readQueue(queue, queueRow);
     const totals = this.totalsOf(queue.definition.vhost);
     if (this.queues.take(queue.counters, queueRow, queueChange)) addDiskChange(totals.row, queueChange);

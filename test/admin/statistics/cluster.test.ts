@@ -24,6 +24,7 @@ function clusterOf(own: Answer, peers: Readonly<Record<string, Answer>>): Cluste
   const view = {
     rows: (table: string) => (table === 'nodes' ? nodes : [{ vhost: '/', name: 'amq.direct' }]).values(),
     get: (_table: string, key: string) => ({ leader: QUEUES[key] }),
+    queueCount: () => 0,
   } as unknown as MetadataView; // only the members that statistics read
   return new ClusterStatistics({
     nodeId: 'a',
@@ -119,4 +120,23 @@ test('a range with too many samples is refused, and the error has the numbers', 
       message: `Invalid range parameters: age ${ageSeconds}, incr ${incrementSeconds}`,
     });
   }
+});
+
+test('the total lengths have a gap for the time in which a silent member was running', async () => {
+  const { columns } = layouts.vhosts;
+  const zeros = columns.map(() => 0);
+  const measured = () => ({ values: zeros, rates: zeros, samples: columns.map(() => [7, 7, 0, 0, 0]) });
+  const statistics = clusterOf(() => ({ columns, rows: [['/', measured()]], after: null }), {});
+  const range = { ageSeconds: 20, incrementSeconds: 5 };
+  const history = { lengths: range, messageRates: null, dataRates: null, nodeStats: null };
+  const lengths = async () => {
+    const ofCluster = (await statistics.totals(['/'], history)).queueTotals;
+    const ofVhost = (await statistics.objects('vhosts', ['/'], history)).byKey.get('/')!.counters;
+    return [ofCluster, ofVhost].map((counters) =>
+      counters['messages_ready']!.samples!.map(({ sample }) => sample).join(),
+    );
+  };
+  assert.deepEqual(await lengths(), ['', '']);
+  for (const agoMs of [10_000, 5000, 0]) statistics.watchMembers(1_700_000_000_000 - agoMs);
+  assert.deepEqual(await lengths(), ['7,7', '7,7']);
 });

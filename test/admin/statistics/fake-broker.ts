@@ -36,10 +36,10 @@ export class FakeBroker {
   };
   private lastNumber = 0;
 
-  addQueue(vhost: string, name: string): FakeQueue {
+  addQueue(vhost: string, name: string, epoch = 1): FakeQueue {
     this.vhost(vhost);
     const id = ++this.lastNumber;
-    const definition = { id, vhost, name } as QueueDefinition; // the rest is not read
+    const definition = { id, vhost, name, epoch } as QueueDefinition; // the rest is not read
     const state = { counters: new QueueCounters(), readyCount: 0, unsettledCount: 0, consumerCount: 0, isLed: true };
     const queue = Object.assign(state, { id, definition });
     this.topology.queuesById.set(id, { queue: queue as unknown as LiveQueue }); // only the members that statistics read

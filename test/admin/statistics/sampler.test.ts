@@ -102,6 +102,20 @@ test('a history has the samples of the last minute, newest first, with their ave
   assert.equal(world.queue('q', 600).messageStats!['publish']!.samples!.length, 23);
 });
 
+test('the length of a queue under its former leader is unknown, but a new queue was empty', () => {
+  const world = new World();
+  world.pass();
+  for (const [name, epoch] of Object.entries({ new: 1, taken: 2 }))
+    world.broker.addQueue('/', name, epoch).readyCount = 9;
+  const lengths = (name: string) =>
+    world.queue(name, 15).counters['messages_ready']!.samples!.map(({ sample }) => sample);
+  assert.deepEqual(lengths('taken'), []);
+  world.pass();
+  world.pass();
+  assert.deepEqual(lengths('taken'), [9, 9]);
+  assert.deepEqual(lengths('new'), [9, 9, 0, 0]);
+});
+
 test('an idle queue has a constant value, also after its samples were dropped', () => {
   const world = new World();
   const queue = world.broker.addQueue('/', 'q');
