@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { addUser, fill, numbers, startWithChannel } from '../plugins/management/messages/support.ts';
 import { eventually } from '../support/wait-for.ts';
+import { applyFix, fixesOf } from './explain/support.ts';
 
 const operation = (name: string): string => `/api/operations/${name}_message_group/%2F`;
 const ACME = { queue: 'q', key: 'acme' };
@@ -63,6 +64,33 @@ test('an export with 10,000 groups can be imported, and a further group is refus
 
   const wrong = { message_groups: [{ queue: 'q', groups: [{ key: 'acme', rat: 5 }] }] };
   assert.match((await api.request('POST', '/api/definitions/%2F', wrong)).json.reason, /group "acme": "rat": expected/);
+});
+
+test('a group with settings is listed behind larger ones, and any group is found by its key', async (context) => {
+  const { api, channel } = await start(context);
+  await api.ok('POST', operation('pause'), ACME);
+  await api.ok('POST', operation('set'), { queue: 'q', key: 'idle', settings: { 'max-length': 1 } }); // the queue then sorts ahead
+  const keys = ['acme', 'small', 'small', 'large', 'large', 'large'];
+  await fill(channel, 'q', keys, (i) => ({ correlationId: keys[i]! }));
+  const listed = async (query: string) =>
+    (await api.ok('GET', `/api/operations/list_message_groups/%2F?queue=q&limit=1${query}`)).map(
+      ({ key, waiting }: { key: string; waiting: number }) => `${key} ${waiting}`,
+    );
+  await eventually(['large 3', 'acme 1', 'idle 0'], () => listed(''));
+  assert.deepEqual([await listed('&key=small'), await listed('&key=new')], [['small 2'], ['new 0']]);
+
+  const stranger = await addUser(api, 'stranger', '', '');
+  assert.deepEqual(await fixesOf(stranger, 'queue/%2F/q'), []); // a fix would reveal the key
+  await applyFix(api, 'queue/%2F/q', 'resume-group');
+  assert.deepEqual(await listed(''), ['large 3', 'idle 0']);
+});
+
+test('of more than 1,000 groups with settings, the paused ones are listed first', async (context) => {
+  const { api } = await start(context);
+  const groups = numbers(1001).map((key) => ({ key, rate: 5, paused: key === '1000' }));
+  await api.ok('POST', '/api/definitions/%2F', { message_groups: [{ queue: 'q', groups }] });
+  const rows = await api.ok('GET', '/api/operations/list_message_groups/%2F?queue=q');
+  assert.deepEqual([rows.length, rows[0].key], [1000, '1000']);
 });
 
 test('a group can exceed the policy, but not the operator policy', async (context) => {

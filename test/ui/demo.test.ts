@@ -81,7 +81,7 @@ test('the list of policies has the number of their queues', async () => {
 
 test('the page of the fair queue begins its groups with the import', async () => {
   await open('#/queues/%2F/thumbnails');
-  const first = page.getByRole('table', { name: 'Largest groups' }).locator('tbody tr').first();
+  const first = page.getByRole('table', { name: 'Groups' }).locator('tbody tr').first();
   await first.filter({ hasText: /^wholesale\s*[56]\d/ }).waitFor();
 });
 

@@ -82,7 +82,7 @@ test('the largest groups show a UUID completely', async () => {
   await (await amqpClient(node.ports.amqp, '/')).channel.consume('grouped', () => {});
   await open('#/queues/%2F/grouped');
   await see(key);
-  const cutOff = `[...document.querySelectorAll('[aria-label="Largest groups"] .name')].map((it) => it.scrollWidth > it.clientWidth)`;
+  const cutOff = `[...document.querySelectorAll('[aria-label="Groups"] .name')].map((it) => it.scrollWidth > it.clientWidth)`;
   assert.deepEqual(await page.evaluate(cutOff), [false]);
 });
 
@@ -99,8 +99,28 @@ test('the row of a group pauses it, and gives it limits', async () => {
   await see('rate 50, paused');
   await click('Resume shop');
   await page.getByRole('button', { name: 'Pause shop' }).waitFor();
-  await page.getByRole('table', { name: 'Largest groups' }).getByRole('link', { name: 'shop' }).click();
+  await page.getByRole('table', { name: 'Groups' }).getByRole('link', { name: 'shop' }).click();
   await see('Ack of amq.ctag');
+});
+
+test('a small group is found by its key, stays listed while it is paused, and is resumed from its finding', async () => {
+  const { channel } = await amqpClient(node.ports.amqp, '/');
+  await channel.assertQueue('many', {
+    arguments: { 'x-message-group-by': 'correlation-id', 'x-message-group-max-length': 9 },
+  });
+  const large = Array.from({ length: 11 }, (_, i) => `large${i}`);
+  for (const correlationId of ['small', ...large, ...large])
+    channel.sendToQueue('many', Buffer.from('x'), { correlationId });
+  await channel.waitForConfirms();
+  await open('#/queues/%2F/many');
+  await fill('Find a group', 'small');
+  await click('Pause small');
+  await page.getByRole('button', { name: 'Resume small' }).waitFor();
+  await open('#/queues/%2F/many');
+  await page.getByRole('row', { name: /^small 1 .*paused/ }).waitFor();
+  await click("Resume group 'small'…");
+  await click("Resume group 'small'");
+  await page.getByText('waits in paused groups').waitFor({ state: 'detached' });
 });
 
 test('a large integer in a nested header has no quotes, and the filter finds the header as it is shown', async () => {

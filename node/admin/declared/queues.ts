@@ -83,16 +83,17 @@ export const queueOperations: readonly CoreOperation[] = [
   question({
     name: 'list_message_groups',
     group: 'Queues',
-    summary: 'Lists the largest groups of a queue, with their waiting and running messages',
+    summary: 'Lists the largest groups of a queue and those with settings, with their waiting and running messages',
     tag: 'management',
     fields: {
       vhost: VHOST,
       queue: TEXT,
       limit: { type: 'integer', default: 20, min: 1, max: 1000 },
       sort: { type: 'string', summary: 'size (default), oldest-waiting or oldest-running' },
+      key: { type: 'string', summary: 'Lists only the group with this key' },
     },
-    run: async ({ vhost, queue, limit, sort }, { messages }, user) =>
-      (await messages()).groups({ user, vhost }, queue, limit, sort ?? 'size'),
+    run: async ({ vhost, queue, limit, sort, key }, { messages }, user) =>
+      (await messages()).groups({ user, vhost }, queue, limit, sort ?? 'size', key ?? undefined),
   }),
   question({
     name: 'list_dependents',

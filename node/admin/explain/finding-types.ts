@@ -34,6 +34,7 @@ export type Fix = {
     | 'close-connection'
     | 'raise-limit'
     | 'resume'
+    | 'resume-group'
     | 'synchronise'
     | 'add-binding'
     | 'enable-features'

@@ -69,6 +69,17 @@ export function resume(vhost: string, queue: string): Fix {
   };
 }
 
+export function resumeGroup(vhost: string, queue: string, key: string): Fix {
+  const shortened = key.replace(/^(.{8}).{2,}(.{8})$/su, '$1…$2'); // the button must fit on a phone
+  return {
+    action: 'resume-group',
+    label: `Resume group '${shortened}'`,
+    consequences: [`The consumers of the queue get the messages of group '${key}' again. Its limits stay.`],
+    requests: [request('POST', ['operations', 'resume_message_group', vhost], { queue, key })],
+    tag: 'management',
+  };
+}
+
 export function synchronise(vhost: string, queue: string): Fix {
   return {
     action: 'synchronise',

@@ -36,6 +36,8 @@ import { hasFilter, idOf, matchesFilter, placeOf } from './selection.ts';
 import { ANSWER_MS, RETRY_MS } from './waiting.ts';
 
 export const SLICE_COUNT_MAX = 512;
+/** Maximum number of groups with settings that are listed besides the largest ones. Paused groups have precedence. */
+const PINNED_GROUPS_MAX = 1000;
 export const HEAD: Place = { lane: 255, position: 0 };
 /** A search visits the unacknowledged messages first, as if they had a lane of their own. */
 export const RUNNING: Place = { lane: 256, position: 0 };
@@ -75,11 +77,18 @@ export interface ScanAnswer {
   readonly next: Place | null;
 }
 
+interface GroupsQuestion {
+  readonly countMax: number;
+  readonly order?: GroupOrder;
+  /** Asks for this group alone. */
+  readonly key?: string | undefined;
+}
+
 export type LeaderQuestion =
   | ({ readonly type: 'scan' } & ScanQuestion)
   | { readonly type: 'chunk'; readonly id: string; readonly start: number; readonly isJoined?: boolean }
   | { readonly type: 'remove'; readonly ids: readonly string[] }
-  | { readonly type: 'groups'; readonly countMax: number; readonly order?: GroupOrder }
+  | ({ readonly type: 'groups' } & GroupsQuestion)
   /** A question with a known `id` waits for the same retry. */
   | { readonly type: 'retry'; readonly id: string }
   | Destroying;
@@ -146,7 +155,7 @@ export class LeaderReads {
       return answer && { ...answer, returns: { before, after: token() } };
     }
     if (question.type === 'chunk') return this.chunk(queue, question);
-    if (question.type === 'groups') return listGroups(queue, question.countMax, question.order);
+    if (question.type === 'groups') return listGroups(queue, question);
     if (question.type === 'retry') return this.once(question.id, () => retryDelayed(queue));
     if (question.type === 'purge') return this.once(question.id, () => destroy(queue, question));
     return question.type === 'remove' ? remove(queue, question.ids) : null;
@@ -282,17 +291,22 @@ export async function readLog(
   return within(ANSWER_MS, new Promise<LogSlice | null>((done) => queue.browse({ lane, range, done })));
 }
 
-async function listGroups(
-  queue: LocalQueue,
-  countMax: number,
-  order: GroupOrder = 'size',
-): Promise<LeaderAnswers['groups'] | null> {
+/** Returns the groups that a question asks for, and the keys of those that are listed even if they have no messages. */
+function chooseGroups(queue: LocalQueue, { countMax, order = 'size', key }: GroupsQuestion) {
+  const own = (queue.definition.groups ?? []).toSorted((a, b) => Number(b.paused ?? 0) - Number(a.paused ?? 0));
+  const pinned = new Set(key === undefined ? own.slice(0, PINNED_GROUPS_MAX).map((group) => group.key) : [key]);
+  const { largest, unknownCount } = listedGroups(queue, pinned.size === 0 ? countMax : Infinity, order);
+  const chosen = largest.filter(({ group }, rank) => pinned.has(group.key) || (key === undefined && rank < countMax));
+  return { chosen, pinned, unknownCount };
+}
+
+async function listGroups(queue: LocalQueue, question: GroupsQuestion): Promise<LeaderAnswers['groups'] | null> {
   const { contents } = queue;
   queue.wake(); // for the current time
-  const { largest, unknownCount } = listedGroups(queue, countMax, order);
+  const { chosen, pinned, unknownCount } = chooseGroups(queue, question);
   const rows: GroupRow[] = [];
-  const unlisted = new Map(queue.definition.groups?.map(({ key, ...settings }) => [key, settings]));
-  for (const { group, waiting, running, delayedSinceMs, runningMs } of largest) {
+  const settingsByKey = new Map(queue.definition.groups?.map(({ key, ...settings }) => [key, settings]));
+  for (const { group, waiting, running, delayedSinceMs, runningMs } of chosen) {
     let oldestMs = delayedSinceMs === Infinity ? null : Math.max(0, Math.round(contents.timeMs - delayedSinceMs));
     for (let { track } = group; track !== null; track = track.sibling) {
       if (track.count === 0) continue; // it has ended during a read
@@ -307,12 +321,19 @@ async function listGroups(
       if (slice === null) return null;
       for (const { item } of slice.messages) oldestMs = Math.max(oldestMs ?? 0, Math.round(contents.waitedMs(item)));
     }
-    const settings = unlisted.get(group.key) ?? null;
-    unlisted.delete(group.key);
+    const settings = settingsByKey.get(group.key) ?? null;
+    pinned.delete(group.key);
     rows.push({ key: group.key, waiting, running, oldest_ms: oldestMs, running_ms: runningMs, settings });
   }
-  for (const [key, settings] of unlisted.entries().take(countMax - rows.length))
-    rows.push({ key, waiting: 0, running: 0, oldest_ms: null, running_ms: null, settings });
+  for (const key of pinned)
+    rows.push({
+      key,
+      waiting: 0,
+      running: 0,
+      oldest_ms: null,
+      running_ms: null,
+      settings: settingsByKey.get(key) ?? null,
+    });
   if (unknownCount > 0)
     rows.push({ key: null, waiting: unknownCount, running: 0, oldest_ms: null, running_ms: null, settings: null });
   return { rows };

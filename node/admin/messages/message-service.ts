@@ -211,14 +211,14 @@ export class MessageService {
     return count;
   }
 
-  /** Returns the largest groups of a queue. Their keys are parts of messages, so it needs the read permission. */
-  groups(actor: Actor, name: string, countMax: number, sort: string): Promise<readonly GroupRow[]> {
+  /** Returns the largest groups of a queue and those with settings, or the one with `key`. Keys need the read permission. */
+  groups(actor: Actor, name: string, countMax: number, sort: string, key?: string): Promise<readonly GroupRow[]> {
     return this.read(actor, name, async (source) => {
       if (!(source instanceof SourceQueue)) throw preconditionFailed(`'${name}' is a stream: it has no message groups`);
       const order = GROUP_ORDERS.find((each) => each === sort);
       if (order === undefined) throw preconditionFailed(`sort: expected one of ${GROUP_ORDERS.join(', ')}`);
       if (order !== 'size' && !this.hasJobSearch) throw preconditionFailed(`sort ${needsFeature('job_search')}`);
-      return (await source.ask({ type: 'groups', countMax, order })).rows;
+      return (await source.ask({ type: 'groups', countMax, order, key })).rows;
     });
   }
 

@@ -8,10 +8,12 @@ import type { WorkStatus } from '../../../broker/queue/queue.ts';
 import type { AsideLimit } from '../../../broker/queue/queue-share.ts';
 import { deliverableOf, isLate, SLOW_MS, shortestStallMs } from '../../objects/queue-condition.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
-import { closeConnection, resume } from '../fixes.ts';
+import { closeConnection, resume, resumeGroup } from '../fixes.ts';
 import { originOf, type QueueState } from './queue-state.ts';
 
 const ACCOUNT = "the node's memory for deliveries, delayed messages and groups";
+/** Maximum number of paused groups that get a fix. */
+const RESUMED_GROUPS_MAX = 5;
 
 export function explainWork(queue: QueueState): (Finding | null)[] {
   return [
@@ -178,11 +180,17 @@ function groups(queue: QueueState): Finding | null {
   return note('group-blocked', text, evidence, advice);
 }
 
-function pausedGroups({ numbers }: QueueState): Finding | null {
+function pausedGroups({ vhost, name, numbers, settings, seesContent }: QueueState): Finding | null {
   const waiting = numbers?.work?.blockedByPause;
   if (!waiting) return null;
   const text = `${count(waiting, 'message')} ${waiting === 1 ? 'waits' : 'wait'} in paused groups.`;
-  return note('group-paused', text, [], 'list_message_groups shows them. Only resume_message_group ends this wait.');
+  const fixes = [...((seesContent && settings.groups?.own) || [])]
+    .filter(([, { concurrency }]) => concurrency === 0)
+    .slice(0, RESUMED_GROUPS_MAX)
+    .map(([key]) => resumeGroup(vhost, name, key));
+  const advice =
+    'The page of the queue and list_message_groups show them. Only the button Resume or resume_message_group ends this wait.';
+  return { ...note('group-paused', text, [], advice), fixes };
 }
 
 function groupRate(queue: QueueState): Finding | null {
@@ -191,7 +199,8 @@ function groupRate(queue: QueueState): Finding | null {
   if (!waiting) return null;
   const subject = `${count(waiting, 'message')} ${waiting === 1 ? 'waits' : 'wait'}`;
   if (!rate || queue.settings.groups?.own.size) {
-    const advice = 'list_message_groups shows the groups and their settings. Raise a rate with set_message_group.';
+    const advice =
+      'The page of the queue and list_message_groups show the groups and their settings. Raise a rate with the button Limits or set_message_group.';
     return note('group-rate', `${subject} for the rate of a group.`, [], advice);
   }
   const text = `${subject} because each group gets at most ${count(rate.count, 'message')} in ${duration(rate.periodMs)}.`;

@@ -16,10 +16,10 @@ export function Explain({ path }: { readonly path: string }) {
   return <Loaded from={explanation}>{({ findings }) => <Findings findings={findings} />}</Loaded>;
 }
 
-/** @param findings in order of severity. The first one is shown in full even if it is a note. */
+/** @param findings in order of severity. A note is shown in full if it is the first finding, or has a fix. */
 function Findings({ findings }: { readonly findings: readonly Finding[] }) {
-  const main = findings.filter(({ severity }, i) => i === 0 || severity !== 'note');
-  const notes = findings.slice(main.length);
+  const main = findings.filter(({ severity, fixes }, i) => i === 0 || severity !== 'note' || fixes.length > 0);
+  const notes = findings.filter((finding) => !main.includes(finding));
   return (
     <section class="explain" aria-label="Explanation">
       {main.map((finding, i) => (

@@ -25,7 +25,7 @@ export function FixButtons({ finding, isFirst }: { readonly finding: Finding; re
     <div class="bar">
       {allowed.map((fix) => (
         <Button
-          key={fix.action}
+          key={fix.action + fix.requests[0]!.body}
           kind={isRecommended(fix) ? 'primary' : 'plain'}
           refusal={fixRefusal(fix)}
           onClick={() => confirmFix(fix)}
@@ -37,11 +37,12 @@ export function FixButtons({ finding, isFirst }: { readonly finding: Finding; re
   );
 }
 
-/** Only fixes that change a binding or resume a queue need permissions besides a tag. */
+/** Only fixes that change a binding or resume deliveries need permissions besides a tag. */
 function fixRefusal({ action, requests }: Fix): string {
-  const [list, vhost = '', queue = '', source = '', kind, destination = ''] = belowApi(requests[0]!.path)
-    .split('/')
-    .map(decodeURIComponent);
+  const { path, body } = requests[0]!;
+  const segments = belowApi(path).split('/').map(decodeURIComponent);
+  if (action === 'resume-group') return refusalOf('configure', segments.at(-1)!, 'queue', JSON.parse(body).queue);
+  const [list, vhost = '', queue = '', source = '', kind, destination = ''] = segments;
   if (action === 'resume') return refusalOf('configure', vhost, 'queue', queue);
   return list === 'bindings' ? bindingRefusal(vhost, source, kind === 'q' ? 'queue' : 'exchange', destination) : '';
 }

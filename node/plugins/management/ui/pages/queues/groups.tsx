@@ -1,7 +1,12 @@
-/** The largest message groups of a queue. Their keys are parts of messages, so the user needs the read permission. */
+/**
+ * The largest message groups of a queue and those with settings, or the group that the user searches. Their keys are
+ * parts of messages, so the user needs the read permission.
+ */
+import { useState } from 'preact/hooks';
 import { href } from '../../address.ts';
 import { path, withQuery } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
+import { useSettled } from '../../components/list-controls.tsx';
 import { Loaded, Section } from '../../components/page.tsx';
 import { type Column, Table } from '../../components/table.tsx';
 import { Count, Name } from '../../components/text.tsx';
@@ -38,20 +43,32 @@ const columnsOf = ({ vhost, name }: QueueName): readonly Column<MessageGroup>[] 
 
 export function Groups({ vhost, name }: QueueName) {
   const refusal = refusalOf('read', vhost, 'queue', name);
-  const call = withQuery(path`operations/list_message_groups/${vhost}`, { queue: name, limit: '10' });
+  const [text, setText] = useState('');
+  const searched = useSettled(text.trim());
+  const call = withQuery(path`operations/list_message_groups/${vhost}`, { queue: name, limit: '10', key: searched });
   const list = useApi<readonly MessageGroup[]>(refusal ? null : call);
   const buttons = actionsColumn<MessageGroup>((group) => group.key && <GroupButtons {...{ vhost, name, group }} />);
+  const search = (
+    <input
+      type="search"
+      aria-label="Find a group"
+      placeholder="Find by exact key"
+      value={text}
+      onInput={(event) => setText(event.currentTarget.value)}
+    />
+  );
   return (
-    <Section title="Largest groups">
+    <Section title="Groups" actions={!refusal && search}>
       {refusal ? (
         <p class="dim">{refusal}</p>
       ) : (
         <Loaded from={list}>
           {(rows) => (
             <Table
-              label="Largest groups"
+              label="Groups"
               columns={[...columnsOf({ vhost, name }), buttons]}
               rows={rows}
+              view={list.path}
               keyOf={({ key }) => JSON.stringify(key)}
             />
           )}
