@@ -211,14 +211,14 @@ export class MessageService {
     return count;
   }
 
-  /** Returns the largest groups of a queue. Their keys are parts of messages, so it needs the read permission. */
-  groups(actor: Actor, name: string, countMax: number, sort: string): Promise<readonly GroupRow[]> {
+  /** Returns the largest groups of a queue and those with settings, or the one with `key`. Keys need the read permission. */
+  groups(actor: Actor, name: string, countMax: number, sort: string, key?: string): Promise<readonly GroupRow[]> {
     return this.read(actor, name, async (source) => {
       if (!(source instanceof SourceQueue)) throw preconditionFailed(`'${name}' is a stream: it has no message groups`);
       const order = GROUP_ORDERS.find((each) => each === sort);
       if (order === undefined) throw preconditionFailed(`sort: expected one of ${GROUP_ORDERS.join(', ')}`);
       if (order !== 'size' && !this.hasJobSearch) throw preconditionFailed(`sort ${needsFeature('job_search')}`);
-      return (await source.ask({ type: 'groups', countMax, order })).rows;
+      return (await source.ask({ type: 'groups', countMax, order, key })).rows;
     });
   }
 
@@ -350,13 +350,16 @@ export class MessageService {
   }
 }
 
-function checkTransfer({ action, target, selection, countMax, ratePerSecond }: TransferRequest): void {
+function checkTransfer({ action, queue, target, selection, countMax, ratePerSecond }: TransferRequest): void {
   checkSelection(selection);
   if (action === 'delete' && target !== null) throw preconditionFailed('delete: expected no target');
   if (action === 'delete' && isEverything(selection) && countMax === null) {
     throw preconditionFailed('delete: expected ids, a filter or a count. To delete all messages, purge the queue');
   }
   if (action !== 'delete' && target === null) throw preconditionFailed(`${action}: expected a target`);
+  if (action === 'move' && target?.type === 'queue' && target.name === queue) {
+    throw preconditionFailed(`move: expected another queue than '${queue}' as the target`);
+  }
   if (countMax !== null && countMax < 1) throw preconditionFailed('count: expected at least 1');
   if (ratePerSecond !== null && ratePerSecond < 1) throw preconditionFailed('rate: expected at least 1');
 }

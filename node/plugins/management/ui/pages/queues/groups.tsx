@@ -1,7 +1,12 @@
-/** The largest message groups of a queue. Their keys are parts of messages, so the user needs the read permission. */
+/**
+ * The largest message groups of a queue and those with settings, or the group that the user searches. Their keys are
+ * parts of messages, so the user needs the read permission.
+ */
+import { useState } from 'preact/hooks';
 import { href } from '../../address.ts';
 import { path, withQuery } from '../../api/client.ts';
 import { useApi } from '../../api/use-api.ts';
+import { useSettled } from '../../components/list-controls.tsx';
 import { Loaded, Section } from '../../components/page.tsx';
 import { type Column, Table } from '../../components/table.tsx';
 import { Count, Name } from '../../components/text.tsx';
@@ -24,10 +29,11 @@ const columnsOf = ({ vhost, name }: QueueName): readonly Column<MessageGroup>[] 
       ),
   },
   { title: 'Waiting', isNumber: true, cell: ({ waiting }) => <Count value={waiting} /> },
-  { title: 'Running', isNumber: true, cell: ({ running }) => <Count value={running} /> },
-  { title: 'Oldest', isNumber: true, cell: ({ oldest_ms }) => formatDuration(oldest_ms ?? undefined) },
+  { title: 'Running', isNumber: true, priority: 2, cell: ({ running }) => <Count value={running} /> },
+  { title: 'Oldest', isNumber: true, priority: 2, cell: ({ oldest_ms }) => formatDuration(oldest_ms ?? undefined) },
   {
     title: 'Settings',
+    isWrapped: true,
     cell: ({ settings }) =>
       Object.entries(settings ?? {})
         .map(([name, value]) => (value === true ? name : `${name} ${value}`))
@@ -37,20 +43,32 @@ const columnsOf = ({ vhost, name }: QueueName): readonly Column<MessageGroup>[] 
 
 export function Groups({ vhost, name }: QueueName) {
   const refusal = refusalOf('read', vhost, 'queue', name);
-  const call = withQuery(path`operations/list_message_groups/${vhost}`, { queue: name, limit: '10' });
+  const [text, setText] = useState('');
+  const searched = useSettled(text.trim());
+  const call = withQuery(path`operations/list_message_groups/${vhost}`, { queue: name, limit: '10', key: searched });
   const list = useApi<readonly MessageGroup[]>(refusal ? null : call);
   const buttons = actionsColumn<MessageGroup>((group) => group.key && <GroupButtons {...{ vhost, name, group }} />);
+  const search = (
+    <input
+      type="search"
+      aria-label="Find a group"
+      placeholder="Find by exact key"
+      value={text}
+      onInput={(event) => setText(event.currentTarget.value)}
+    />
+  );
   return (
-    <Section title="Largest groups">
+    <Section title="Groups" actions={!refusal && search}>
       {refusal ? (
         <p class="dim">{refusal}</p>
       ) : (
         <Loaded from={list}>
           {(rows) => (
             <Table
-              label="Largest groups"
+              label="Groups"
               columns={[...columnsOf({ vhost, name }), buttons]}
               rows={rows}
+              view={list.path}
               keyOf={({ key }) => JSON.stringify(key)}
             />
           )}
