@@ -69,7 +69,11 @@ export const administrationMethods: Readonly<Record<string, AdminMethod>> = {
     handle: async ({ definitions }, json, firstPart) => {
       const warnings: string[] = [];
       const onWarning = (text: string): void => void warnings.push(text);
-      const skipped = await definitions.import(json, { ...importOptionsOf(firstPart), onWarning, onRenamed: onWarning });
+      const skipped = await definitions.import(json, {
+        ...importOptionsOf(firstPart),
+        onWarning,
+        onRenamed: onWarning,
+      });
       return { notes: skipped ?? [], isUnchanged: skipped === null, warnings: warnings.slice(0, PREVIEW_LINES_MAX) };
     },
   },
