@@ -179,9 +179,9 @@ function rowOf({ name, vhost, state, node, detail = {}, lastError, changedAtMs, 
     ...Object.fromEntries(columns),
     node,
     forwarded: counters['forwarded'] ?? 0,
-    dropped: counters['unroutable'] ?? 0,
     pending: gauges['unconfirmed'] ?? 0,
     oldest_unconfirmed_ms: gauges['oldest_unconfirmed_ms'] ?? 0,
     last_error: lastError ?? '',
+    dropped: counters['unroutable'] ?? 0,
   };
 }
