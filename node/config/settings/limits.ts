@@ -89,7 +89,7 @@ export const limitSettings = {
     type: byteSize,
     default: 0,
     defaultText: 'what the queues leave of the shared memory',
-    doc: 'Memory for open transactions, unread direct replies and partly received messages, for all connections together. Messages that do not fit go to temporary files. Above it, the node closes the connection or transactional channel that has most, in the vhost that has most. A value below `max_message_size` counts as that. 0 selects the default.',
+    doc: 'Memory for open transactions, unread direct replies and partly received messages, for all connections together. Messages that do not fit go to temporary files, and the publishers of direct replies are paused. Above it, the node closes the connection or transactional channel that has most, in the vhost that has most. A value below `max_message_size` counts as that. 0 selects the default.',
   }),
   consumerTimeoutMs: scalar({
     key: 'consumer_timeout',
