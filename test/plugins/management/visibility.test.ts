@@ -110,6 +110,31 @@ test('a warning names objects only to users who may list them', async (t) => {
   assert.equal(shown('own'), "Objects in vhost '/' are affected. The details need a permission there.");
 });
 
+test('no route shows a monitoring user the suspended binding of a foreign virtual host', async (t) => {
+  const { api: own } = await startApiNode(t);
+  await own.ok('POST', '/api/definitions', {
+    users: [{ name: 'watcher', password: 'pw', tags: ['monitoring'] }],
+    topic_permissions: [{ user: 'guest', vhost: '/', exchange: 'amq.topic', write: '', read: '' }],
+    queues: [{ vhost: '/', name: 'payroll' }],
+    bindings: [
+      {
+        vhost: '/',
+        source: 'amq.topic',
+        destination: 'payroll',
+        destination_type: 'queue',
+        routing_key: 'k',
+        user: 'guest',
+      },
+    ],
+  });
+  const [{ name }] = await own.ok('GET', '/api/nodes');
+  for (const path of ['warnings', 'nodes', `nodes/${name}`, `explain/node/${name}`]) {
+    assert.match((await own.request('GET', `/api/${path}`)).text, /payroll/, path);
+    const { text } = await own.as('watcher', 'pw').request('GET', `/api/${path}`);
+    assert.deepEqual([text.includes('payroll'), text.includes("Objects in vhost '/'")], [false, true], path);
+  }
+});
+
 const RESTRICTED = {
   operator_policy_changes: [
     'PUT /operator-policies/%2F/p',

@@ -5,6 +5,7 @@ import type { NodeStatistics } from '../../../admin/statistics/operations.ts';
 import { flagOf, objectAnswer, objectList, withoutPaging, withSilentNodes } from '../../../http/list-query.ts';
 import { json, NO_CONTENT, notFound, type Route } from '../../../http/route.ts';
 import { counterFields, historyOf, historyParameters } from '../../../http/statistics-json.ts';
+import { textFilter } from '../objects/node-texts.ts';
 import { asJson } from '../objects/object-reader.ts';
 import { route } from '../route.ts';
 
@@ -13,16 +14,22 @@ export const nodeRoutes: readonly Route[] = [
     summary: 'Lists the members of the cluster with their resources.',
     query: historyParameters('node_stats'),
     isShared: true,
-    handle: async ({ query }, { statistics }) => {
-      const nodes = await statistics.nodes(historyOf(query));
-      return objectList(nodes.map(nodeFields), withoutPaging(query), silentOf(nodes));
+    handle: async ({ query, user }, operations) => {
+      const nodes = await operations.statistics.nodes(historyOf(query));
+      const shown = textFilter(user, operations);
+      return objectList(
+        nodes.map((node) => nodeFields(node, shown)),
+        withoutPaging(query),
+        silentOf(nodes),
+      );
     },
   }),
   route('GET', '/api/nodes/:node', 'monitoring', {
     summary: 'Returns one member of the cluster with its resources.',
     query: { memory: 'true adds what the memory is used for.', ...historyParameters('node_stats') },
     isShared: true,
-    handle: async ({ params, query }, { statistics }) => {
+    handle: async ({ params, query, user }, operations) => {
+      const { statistics } = operations;
       const found = (await statistics.nodes(historyOf(query))).find(({ name }) => name === params['node']);
       if (found === undefined) throw notFound();
       const memory = flagOf(query, 'memory')
@@ -30,7 +37,8 @@ export const nodeRoutes: readonly Route[] = [
         : {};
       // RabbitMQ's UI asks for the references to Erlang binaries.
       const binary = flagOf(query, 'binary') ? { binary: 'not_available' } : {};
-      return objectAnswer({ ...nodeFields(found), ...asJson({ ...memory, ...binary }) }, query, silentOf([found]));
+      const fields = nodeFields(found, textFilter(user, operations));
+      return objectAnswer({ ...fields, ...asJson({ ...memory, ...binary }) }, query, silentOf([found]));
     },
   }),
   route('GET', '/api/nodes/:node/memory', 'monitoring', {
@@ -51,9 +59,14 @@ export const nodeRoutes: readonly Route[] = [
   resetRoute('/api/reset/:node', 'Drops the rates and histories of one member.'),
 ];
 
-function nodeFields({ name, type, isRunning, isDrained, facts, counters }: NodeStatistics): JsonObject {
+function nodeFields(
+  { name, type, isRunning, isDrained, facts, counters }: NodeStatistics,
+  shown: (text: string) => string,
+): JsonObject {
   const general = { name, type, running: isRunning, being_drained: isDrained, cluster_links: [] };
-  return facts === null ? general : { ...asJson(facts), ...counterFields(counters), ...general };
+  if (facts === null) return general;
+  const warnings = [facts['warnings'] ?? []].flat().map(String).map(shown);
+  return { ...asJson(facts), warnings, ...counterFields(counters), ...general };
 }
 
 function silentOf(nodes: readonly NodeStatistics[]): readonly string[] {
