@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
+import { logIn } from '../sessions/support.ts';
 import { startApiNode } from '../support/api.ts';
 
 const { api } = await startApiNode(
@@ -90,15 +91,20 @@ test('a queue without the argument has the default type, and can be declared aga
 
 test('lists, the web UI and other users get no secrets', async () => {
   await api.ok('PUT', '/api/global-parameters/g', { value: { token: SECRET } });
+  const cookie = await logIn(api.port);
   for (const path of ['exchanges/v/x', 'policies/v/secret', 'parameters/shovel/v/s', 'global-parameters/g']) {
     const responses = [
       await api.request('GET', `/api/${path}`),
       await api.request('GET', `/api/${path.replace(/\/\w+$/, '')}`),
       await api.request('GET', `/api/${path}`, undefined, { 'x-warren-ui': '1' }),
+      await api.request('GET', `/api/${path}`, undefined, { 'x-vhost': '' }), // RabbitMQ's web UI
       await api.as('app', 'app').request('GET', `/api/${path}`),
     ];
     const seen = responses.map(({ status, text }) => `${status} ${text.includes(SECRET)}`);
-    assert.deepEqual(seen, ['200 true', '200 false', '200 false', '200 false'], path);
+    assert.deepEqual(seen, ['200 true', '200 false', '200 false', '200 false', '200 false'], path);
+    // The footer of a page links to its API call, which the browser opens with the cookie alone.
+    const linked = await fetch(`http://127.0.0.1:${api.port}/api/${path}`, { headers: { cookie } });
+    assert.deepEqual([linked.status, (await linked.text()).includes(SECRET)], [200, false], path);
   }
 });
 

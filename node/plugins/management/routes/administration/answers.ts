@@ -30,10 +30,12 @@ export function sortedByName(query: URLSearchParams): URLSearchParams {
 
 /**
  * Returns whether a request for one object gets its secrets. An administrator could also export them, and a tool such as
- * Terraform replaces an object that it cannot read back. The web UI never shows them.
+ * Terraform replaces an object that it cannot read back. A browser never shows them: a link of the web UI has only the
+ * cookie of its session, and RabbitMQ's web UI sends X-Vhost.
  */
 export function seesSecrets({ user, headers }: ApiRequest): boolean {
-  return user.has('administrator') && headers[UI_HEADER] === undefined;
+  const isFromPage = (headers[UI_HEADER] ?? headers['x-vhost']) !== undefined || headers['authorization'] === undefined;
+  return user.has('administrator') && !isFromPage;
 }
 
 export const EXPECTED_FIELD = {
