@@ -78,6 +78,7 @@ test('a group with settings is listed behind larger ones, and any group is found
     );
   await eventually(['large 3', 'acme 1', 'idle 0'], () => listed(''));
   assert.deepEqual([await listed('&key=small'), await listed('&key=new')], [['small 2'], ['new 0']]);
+  assert.deepEqual(await listed('&key=small&sort=oldest-running'), ['small 2']);
 
   const stranger = await addUser(api, 'stranger', '', '');
   assert.deepEqual(await fixesOf(stranger, 'queue/%2F/q'), []); // a fix would reveal the key

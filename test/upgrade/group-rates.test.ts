@@ -12,6 +12,21 @@ import { OLDEST_LINKED_RELEASE, oldRelease } from './old-release.ts';
 
 const HOURLY = { 'message-group-by': 'header:customer', 'message-group-rate': 1, 'delivery-rate-period': 3_600_000 };
 
+test('a leader of an earlier release, which ignores the key of a group, does not answer with other groups', async (context) => {
+  const [leader, upgraded] = await startOldCluster(context, 2, oldRelease(OLDEST_LINKED_RELEASE));
+  await upgraded!.stop();
+  await upgraded!.start(null);
+  await withChannel(leader!.url, async (channel) => {
+    await channel.assertQueue('mail', { arguments: { 'x-message-group-by': 'correlation-id' } });
+    for (const correlationId of ['a', 'b']) channel.sendToQueue('mail', Buffer.from('x'), { correlationId });
+    await channel.waitForConfirms();
+    await channel.consume('mail', () => {});
+    const find = (key: string) => upgraded!.control('list_message_groups', 'mail', '--key', key);
+    await eventually(['b'], async () => (await find('b')).match(/^[ab](?=\t)/gm));
+    await assert.rejects(find('c'), /runs an earlier release/);
+  });
+});
+
 test('a group that was served waits after an upgrade, a rollback and a restart, and a new one only after the rollback', async (context) => {
   const old = oldRelease(OLDEST_LINKED_RELEASE);
   const nodes = await startOldCluster(context, 3, old);

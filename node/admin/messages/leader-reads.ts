@@ -295,9 +295,7 @@ export async function readLog(
 function chooseGroups(queue: LocalQueue, { countMax, order = 'size', key }: GroupsQuestion) {
   const own = (queue.definition.groups ?? []).toSorted((a, b) => Number(b.paused ?? 0) - Number(a.paused ?? 0));
   const pinned = new Set(key === undefined ? own.slice(0, PINNED_GROUPS_MAX).map((group) => group.key) : [key]);
-  const { largest, unknownCount } = listedGroups(queue, pinned.size === 0 ? countMax : Infinity, order);
-  const chosen = largest.filter(({ group }, rank) => pinned.has(group.key) || (key === undefined && rank < countMax));
-  return { chosen, pinned, unknownCount };
+  return { pinned, ...listedGroups(queue, key === undefined ? countMax : 0, order, pinned) };
 }
 
 async function listGroups(queue: LocalQueue, question: GroupsQuestion): Promise<LeaderAnswers['groups'] | null> {

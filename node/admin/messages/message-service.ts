@@ -218,7 +218,11 @@ export class MessageService {
       const order = GROUP_ORDERS.find((each) => each === sort);
       if (order === undefined) throw preconditionFailed(`sort: expected one of ${GROUP_ORDERS.join(', ')}`);
       if (order !== 'size' && !this.hasJobSearch) throw preconditionFailed(`sort ${needsFeature('job_search')}`);
-      return (await source.ask({ type: 'groups', countMax, order, key })).rows;
+      const { rows } = await source.ask({ type: 'groups', countMax, order, key });
+      if (key === undefined) return rows;
+      // A leader of an earlier release ignores the key, and returns its largest groups.
+      if (rows.some((row) => row.key === key)) return rows.filter((row) => row.key === key || row.key === null);
+      throw preconditionFailed(`the leader of '${name}' runs an earlier release, which finds only the largest groups`);
     });
   }
 

@@ -123,10 +123,10 @@ const RANKS: Readonly<Record<GroupOrder, (listed: ListedGroup) => number>> = {
   'oldest-running': ({ runningMs }) => (runningMs ?? -1) + 1,
 };
 
-/** Returns the first groups in an order, and the number of waiting messages that are in none. */
-export function listedGroups(queue: ListedQueue, countMax: number, order: GroupOrder) {
+/** Returns the first groups in an order, then those with the keys in `pinned`, and the number of waiting messages in no group. */
+export function listedGroups(queue: ListedQueue, countMax: number, order: GroupOrder, pinned: ReadonlySet<string>) {
   const { groups, delayed: aside, waitingCount } = queue.contents;
-  if (groups === null) return { largest: [], unknownCount: 0 };
+  if (groups === null) return { chosen: [], unknownCount: 0 };
   const { byHash, slots, delayed } = groups.table;
   const longestMs = new Map<Group | undefined, number>();
   for (const { items } of queue.unsettled.all()) {
@@ -159,20 +159,21 @@ export function listedGroups(queue: ListedQueue, countMax: number, order: GroupO
     if (slots.has(position)) listed.running--;
     listed.delayedSinceMs = Math.min(listed.delayedSinceMs, arrivedAtMs);
   }
-  // A group with settings is listed in every order, after the others.
-  const rankOf = (listed: ListedGroup): number => RANKS[order](listed) || (listed.group.own === null ? 0 : 0.5);
+  const rankOf = RANKS[order];
   const byRank = (a: ListedGroup, b: ListedGroup): number => rankOf(b) - rankOf(a);
   const largest: ListedGroup[] = [];
+  const found: ListedGroup[] = [];
   let unknownCount = waitingCount;
   let rankMin = 0;
   const offer = (listed: ListedGroup): void => {
     unknownCount -= listed.waiting;
+    if (pinned.has(listed.group.key)) found.push(listed);
     if (rankOf(listed) <= rankMin || largest.push(listed) <= 2 * countMax) return;
     rankMin = rankOf(largest.sort(byRank).splice(countMax)[0]!);
   };
   for (const listed of withRetries.values()) offer(listed);
   for (const group of byHash.values()) if (!withRetries.has(group.hash)) offer(listedOf(group));
-  return { largest: largest.sort(byRank).slice(0, countMax), unknownCount };
+  return { chosen: [...new Set([...largest.sort(byRank).slice(0, countMax), ...found.sort(byRank)])], unknownCount };
 }
 
 /** Returns whether a ready message waits for a slot or for the rate of its group. */
