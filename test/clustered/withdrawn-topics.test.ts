@@ -37,9 +37,12 @@ test('a binding is suspended on a node that was down and after a restore, until 
   assert.match(await control(returned, 'status'), /a topic permission suspends the binding of user 'ann'/);
 
   const copy = await startNode(t);
-  const result = await restore(copy, await backup(first));
-  assert.equal(result.code, 0);
-  assert.match(result.errors, /Warning: In vhost '\/': Suspends the binding of user 'ann'/);
+  const file = await backup(first);
+  for (const options of [['--dry-run'], []]) {
+    const result = await restore(copy, file, null, ...options);
+    assert.equal(result.code, 0);
+    assert.match(result.errors, /Warning: In vhost '\/': Suspends the binding of user 'ann'/);
+  }
   assert.deepEqual(await routedBy(copy), ['news']);
 
   await api.ok('POST', '/api/bindings/%2F/e/amq.topic/q/feed', { routing_key: 'secret' });

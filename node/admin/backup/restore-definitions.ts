@@ -124,9 +124,7 @@ export class RestoredDefinitions {
     const preview = this.isDryRun ? await operations.previewRestore(lists) : null;
     for (const change of preview?.changes ?? []) this.changes.push(changeLine(change));
     if (preview?.permissions) this.effects.push(...allLines(preview.permissions));
-    const { problems, leftOut, warnings } = preview
-      ? { ...preview, warnings: [] }
-      : await operations.restore(lists, leaderOf);
+    const { problems, leftOut, warnings } = preview ?? (await operations.restore(lists, leaderOf));
     this.notes.push(...shortened(warnings, SUSPENSIONS_MAX));
     for (const problem of problems) this.problems.add(problem);
     for (const key of leftOut) this.leftOut.add(key);

@@ -6,7 +6,8 @@
 import { randomUUID } from 'node:crypto';
 import { PART_TEXT_CHARS_MAX } from '../../../cluster/metadata/batch-parts.ts';
 import type { Command, CommandReply } from '../../../cluster/metadata/commands.ts';
-import type { ParameterDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import type { BindingDefinition, ParameterDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { bindingKey } from '../../../cluster/metadata/keys.ts';
 import type { MetadataClient, MetadataView } from '../../../cluster/metadata-client.ts';
 import { isPasswordOf, newPasswordHash, type PasswordHash } from '../../access/password-hash.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
@@ -175,7 +176,28 @@ export class DefinitionOperations {
       ),
     );
     const permissions = await this.previewPermissions(items, this.comparisonWith(after, null));
-    return { ...result, changes, permissions: hasContent(permissions) ? permissions : null };
+    const warnings = await this.previewArrivals(items, after);
+    return { ...result, changes, warnings, permissions: hasContent(permissions) ? permissions : null };
+  }
+
+  /** Names the new bindings that would arrive suspended. */
+  private async previewArrivals(items: readonly DefinitionItem[], after: MetadataView): Promise<string[]> {
+    const { metadata, exchangeTypes, nodeId } = this.parts;
+    if (after.size('topicPermissions') === 0) return [];
+    const bindings: BindingDefinition[] = [];
+    for await (const some of new Slices().batches(items)) {
+      for (const { command } of some) {
+        if (command.type === 'declare-binding' && metadata.view.get('bindings', bindingKey(command.binding)) === null)
+          bindings.push(command.binding);
+      }
+    }
+    const { arrivalWarnings } = await import('../previews/suspensions.ts');
+    return arrivalWarnings(
+      bindings,
+      after,
+      (exchange) =>
+        exchangeTypes.get(exchange.type)?.createTable({ exchange, seed: 0, nodeId }).routesByTopics === true,
+    );
   }
 
   /** The defaults of vhosts do not apply, because a backup has their limits, policies and permissions. */
@@ -208,7 +230,10 @@ export class DefinitionOperations {
   async preview(input: DefinitionsInput, options: ImportOptions = {}): Promise<ImportPreview> {
     const { items, skipped } = (await this.plan(input, options)) ?? { items: [], skipped: [] };
     const { changes, after } = await runInSlices(previewChanges(this.parts.metadata.view, items));
-    const warnings = await runInSlices(this.warningsOf(items, after));
+    const warnings = [
+      ...(await runInSlices(this.warningsOf(items, after))),
+      ...(await this.previewArrivals(items, after)),
+    ];
     const user = options.user ?? null;
     const policies = await this.previewPolicies(changes, this.comparisonWith(after, user));
     const permissions = await this.previewPermissions(items, this.comparisonWith(after, user));

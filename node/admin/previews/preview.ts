@@ -56,7 +56,7 @@ export type DefinitionChange = {
 export interface ImportPreview {
   readonly changes: readonly DefinitionChange[];
   readonly skipped: readonly string[];
-  /** One line for each parameter that cannot work, and for each policy that loses dead letters. Absent if there is none. */
+  /** Names the parameters that cannot work, the policies that lose dead letters, and the new bindings that are suspended. */
   readonly warnings?: readonly string[];
   /** Present if the policies or parameters of the file affect existing queues, exchanges or links. */
   readonly policies?: Preview;

@@ -1,4 +1,5 @@
 /** Names the bindings that topic permissions suspend or resume, for a preview and after the change. */
+import { type BindingDefinition, type ExchangeDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { InternalPermissions } from '../../access/internal-permissions.ts';
 import { Slices } from '../../base/slices.ts';
@@ -13,13 +14,14 @@ import { labelled, named, note, type Outcome, warning } from './outcome.ts';
 const NAMED_MAX = 100;
 
 type Grantees = { readonly users: readonly string[]; readonly vhost: string };
+type Named = Pick<Binding, 'definition'>;
 
 export async function previewSuspensions(grantees: Grantees, after: MetadataView, objects: ObjectOperations) {
   const { suspended, resumed } = await judge(grantees, after, objects);
   const stopped = suspended.filter((binding) => !binding.isSuspended);
   return [
     ...(await warningsOf(stopped, objects)).map((sentence) => warning('binding-suspended', sentence)),
-    ...sentences('Resumes', resumed, () => '').map((sentence) => note('binding-resumed', sentence)),
+    ...sentences('Resumes', resumed).map((sentence) => note('binding-resumed', sentence)),
   ];
 }
 
@@ -39,6 +41,28 @@ export async function suspensionWarnings(grantees: Grantees, objects: ObjectOper
   return warningsOf((await judge(grantees, objects.declared, objects)).suspended, objects);
 }
 
+/** Returns the warnings for new bindings that an import would add suspended. Their exchanges may not exist yet. */
+export async function arrivalWarnings(
+  bindings: readonly BindingDefinition[],
+  after: MetadataView,
+  routesByTopics: (exchange: ExchangeDefinition) => boolean,
+): Promise<string[]> {
+  const [permissions, slices] = [new InternalPermissions(after, () => {}), new Slices()];
+  const sources = new Map<ExchangeDefinition, { readonly hasTopicPermissions: boolean }>();
+  const suspended: Named[] = [];
+  for (const definition of bindings) {
+    await slices.pause();
+    const { user, vhost, source: name } = definition;
+    const exchange = after.get('exchanges', rowKey(vhost, name));
+    if (exchange === null || after.get('topicPermissions', rowKey(user, vhost, name)) === null) continue;
+    const source = sources.getOrInsertComputed(exchange, () => ({ hasTopicPermissions: routesByTopics(exchange) }));
+    if (isSuspended({ definition, source }, permissions)) suspended.push({ definition });
+  }
+  return [...Map.groupBy(suspended, ({ definition }) => definition.vhost)].flatMap(([vhost, own]) =>
+    [...sentences('Suspends', own), TAKEOVER_ADVICE].map((text) => `In vhost '${vhost}': ${text}`),
+  );
+}
+
 async function judge({ users, vhost }: Grantees, view: MetadataView, objects: ObjectOperations) {
   const [permissions, slices] = [new InternalPermissions(view, () => {}), new Slices()];
   const found: Record<'suspended' | 'resumed', Binding[]> = { suspended: [], resumed: [] };
@@ -56,7 +80,7 @@ async function warningsOf(bindings: readonly Binding[], objects: ObjectOperation
   const ends = new Set(bindings.slice(0, NAMED_MAX).map(({ destination }) => destination));
   const queues = [...ends].flatMap((end) => (end.kind === 'queue' ? end.queue.definition : []));
   const consumers = await objects.survey().consumers(queues, ['queue_name', 'consumer_tag', 'user']);
-  const othersOf = ({ definition: { destinationKind, destination, user } }: Binding): string => {
+  const othersOf = ({ definition: { destinationKind, destination, user } }: Named): string => {
     const others = consumers
       .filter((row) => destinationKind === 'queue' && row['queue_name'] === destination && row['user'] !== user)
       .map((row) => `${row['consumer_tag']} of ${row['user']}`);
@@ -65,7 +89,7 @@ async function warningsOf(bindings: readonly Binding[], objects: ObjectOperation
   return bindings.length === 0 ? [] : [...sentences('Suspends', bindings, othersOf), TAKEOVER_ADVICE];
 }
 
-function sentences(verb: string, bindings: readonly Binding[], detailOf: (binding: Binding) => string): string[] {
+function sentences(verb: string, bindings: readonly Named[], detailOf = (_binding: Named) => ''): string[] {
   const shown = bindings.slice(0, NAMED_MAX).map((it) => `${verb} ${describeBinding(it.definition)}.${detailOf(it)}`);
   const rest = bindings.length - shown.length;
   return rest === 0 ? shown : [...shown, `${verb} ${count(rest, 'further binding')}.`];

@@ -27,7 +27,13 @@ export function describeBinding({ user, source, destinationKind, destination, ro
 }
 
 /** The subscription of an MQTT session is judged as MQTT does it, with its client id and its filter. */
-export function isSuspended({ definition, source }: Binding, rights: TopicRights | null): boolean {
+export function isSuspended(
+  {
+    definition,
+    source,
+  }: { readonly definition: BindingDefinition; readonly source: Pick<Exchange, 'hasTopicPermissions'> },
+  rights: TopicRights | null,
+): boolean {
   if (rights === null || !source.hasTopicPermissions || definition.isExternal === true) return false;
   const clientId = clientOf(definition);
   const filter = clientId === null ? null : findField(definition.arguments, FILTER_ARGUMENT);

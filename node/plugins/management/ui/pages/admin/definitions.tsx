@@ -172,7 +172,7 @@ function ImportChanges({ changes, skipped, warnings: faulty = [] }: ImportPrevie
     warnings.push(`Skips ${plural(skipped.length - warnings.length, 'more item')}.`);
   warnings.push(...faulty.slice(0, SKIPPED_SHOWN_MAX));
   if (faulty.length > SKIPPED_SHOWN_MAX)
-    warnings.push(`${plural(faulty.length - SKIPPED_SHOWN_MAX, 'more parameter')} will not work.`);
+    warnings.push(`And ${plural(faulty.length - SKIPPED_SHOWN_MAX, 'more warning')}.`);
   return (
     <div class="preview">
       <div role="status">
