@@ -104,6 +104,52 @@ test('the previews of topic permissions name suspended bindings and refused publ
   assert.match(await ctl('list_topic_permissions'), /\^own/);
 });
 
+test('the dry run of an import names the new bindings that would arrive suspended', async (t) => {
+  const { api, ctl } = await start(t);
+  const types = { topic: 'topic', direct: 'direct', delayed: 'x-delayed-message' };
+  const sources = Object.keys(types);
+  const file = {
+    vhosts: [{ name: 'new' }],
+    users: [{ name: 'ann', password_hash: '', tags: [] }],
+    topic_permissions: sources.map((exchange) => ({ user: 'ann', vhost: 'new', exchange, write: '', read: '^own' })),
+    exchanges: Object.entries(types).map(([name, type]) => ({
+      vhost: 'new',
+      name,
+      type,
+      arguments: { 'x-delayed-type': 'topic' },
+    })),
+    queues: [{ vhost: 'new', name: 'q' }],
+    bindings: sources.flatMap((source) =>
+      ['own', 'other'].map((key) => ({
+        vhost: 'new',
+        source,
+        destination: 'q',
+        destination_type: 'queue',
+        routing_key: key,
+        user: 'ann',
+      })),
+    ),
+  };
+  const suspendedBy = async (line: string) =>
+    Array.from(
+      (await ctl(line, file)).matchAll(/Suspends .* exchange '(\w+)' .* key '(\w+)'/g),
+      ([, source, key]) => `${source} ${key}`,
+    );
+  assert.deepEqual(await suspendedBy('import_definitions - --dry-run'), ['topic other', 'delayed other']);
+  assert.match((await api.ok('POST', '/api/definitions?dry_run=true', file)).warnings[0], /^In vhost 'new': Suspends/);
+  assert.deepEqual(await suspendedBy('import_definitions -'), ['topic other', 'delayed other']);
+  assert.deepEqual(await suspendedBy('import_definitions - --dry-run'), []);
+});
+
+test('the key of a suspended binding cannot add lines or colours to the status', async (t) => {
+  const { channels, ctl } = await start(t, 'ann');
+  await channels[0]!.assertQueue('kept');
+  await channels[0]!.bindQueue('kept', 'amq.topic', 'a\n\x1b[31mb');
+  await ctl('set_topic_permissions ann amq.topic ^own ^own');
+  for (const line of ['status', 'cluster_status'])
+    assert.match(await ctl(line), /with key 'a\\012\\033\[31mb' in vhost/);
+});
+
 test('the preview names the user who loses keys to a longer name, also if the import creates that name', async (t) => {
   const { api, ctl } = await start(t);
   const rule = '^{username}\\.';

@@ -254,7 +254,7 @@ function voterLines(members: readonly Member[]): readonly string[] {
 /** Returns each warning with the name of its node, because several nodes may report the same one. */
 function warningLines(members: readonly Member[]): readonly string[] {
   return members.flatMap(({ name, report }) =>
-    textsOf(report ?? {}, 'warnings').map((text) => `Node: ${name}, warning: ${text}`),
+    textsOf(report ?? {}, 'warnings').map((text) => `Node: ${name}, warning: ${tableCell(text)}`),
   );
 }
 

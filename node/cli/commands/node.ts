@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { type Fields, flagOf, mapOf, messagesOf, numberOf, textField, textsOf } from '../../admin/admin-codec.ts';
 import { PING_PASSED } from '../../admin/port-check.ts';
 import { type CliCommand, type CommandContext, command } from '../command.ts';
-import { bold } from '../formatters.ts';
+import { bold, tableCell } from '../formatters.ts';
 import { sizeFormat } from './command-parts.ts';
 
 export const nodeCommands: readonly CliCommand[] = [
@@ -143,7 +143,7 @@ function statusText(status: Fields, { options, world: { isTerminal } }: CommandC
   const files = textsOf(status, 'configFiles').map((file) => ` * ${file}`);
   const plugins = textsOf(status, 'plugins').map((name) => ` * ${name}`);
   const alarms = textsOf(status, 'alarms');
-  const warnings = textsOf(status, 'warnings');
+  const warnings = textsOf(status, 'warnings').map((text) => tableCell(text)); // they have names from clients
   const tags = Object.entries(mapOf(status, 'tags')).map(([name, value]) => `${name}: ${value}`);
   const listeners = messagesOf(status, 'listeners').map(listenerLine);
   const sections: readonly (readonly [string, readonly string[]])[] = [
