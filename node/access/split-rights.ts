@@ -48,6 +48,10 @@ export class SplitRights implements Rights {
     return this.isValid && this.permissions.isAllowed(...question);
   }
 
+  namesTopics(vhost: string, exchange: string): boolean {
+    return this.permissions.namesTopics?.(vhost, exchange) ?? true;
+  }
+
   isTopicAllowed(...question: Parameters<Rights['isTopicAllowed']>): boolean {
     return this.isValid && this.permissions.isTopicAllowed(...question);
   }

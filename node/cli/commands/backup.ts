@@ -6,6 +6,7 @@ import { count } from '../../base/words.ts';
 import { LinkFault, NodeRefusal } from '../admin-link.ts';
 import { type CliCommand, type CommandContext, commandWith } from '../command.ts';
 import { CommandFailure, ExitCode } from '../exit-code.ts';
+import { tableCell } from '../formatters.ts';
 import { UsageMistake } from '../options.ts';
 
 const command = commandWith({ group: 'Messages' });
@@ -90,7 +91,7 @@ async function restore(context: CommandContext): Promise<void> {
       summary = textField(reply, 'summary');
       if (dryRun) world.writeOut('Dry run: nothing was changed. A restore would:\n');
       for (const line of isWhole ? [] : textsOf(reply, 'lines')) world.writeOut(`${line}\n`);
-      for (const note of textsOf(reply, 'notes')) world.writeErr(`Warning: ${note}\n`);
+      for (const note of textsOf(reply, 'notes')) world.writeErr(`Warning: ${tableCell(note)}\n`);
     },
   );
   if (!isWhole && !options.isQuiet) world.writeErr(`${summary}\n`);
