@@ -18,7 +18,10 @@ export interface ClientCapabilities {
   readonly consumerCancelNotify: boolean;
   readonly connectionBlocked: boolean;
   readonly authenticationFailureClose: boolean;
-  /** The client is a shovel, which repeats each message that gets a nack. So its duplicates are confirmed. */
+  /**
+   * The client is a shovel, which repeats each message that is refused. So its duplicates are confirmed, and its messages
+   * may have any delivery time.
+   */
   readonly confirmedDuplicates: boolean;
   /** The client is a link of Warren, which asks for `NO_BINDING_TEXT`. */
   readonly unboundReturns: boolean;

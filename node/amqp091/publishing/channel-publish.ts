@@ -71,10 +71,11 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, HolderOwner
   private ifDuplicate: number = IfDuplicate.drop;
 
   constructor(channel: Channel) {
-    const { session, settings } = channel.host;
+    const { session, settings, capabilities } = channel.host;
     const { user, tags } = session.identity;
     this.channel = channel;
-    this.validator = new MessageValidator(user, tags, session.stamp, settings.isForMovers ? 'forwarded' : 'client');
+    const isLink = settings.isForMovers === true || capabilities.confirmedDuplicates;
+    this.validator = new MessageValidator(user, tags, session.stamp, isLink ? 'forwarded' : 'client');
     this.publisher = session.createPublisher(this, channel.number);
     this.publisher.setKind('unconfirmed');
     this.routes = new RouteCache(session.caches);

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import { uniqueName } from '../../support/raw-client/channel.ts';
+import { connect } from '../../support/raw-client/connect.ts';
 import { typed } from '../../support/raw-client/table.ts';
 import { eventually } from '../../support/wait-for.ts';
 import { type Keys, numbers, startShovels } from './support.ts';
@@ -436,6 +437,20 @@ test('shovels', { concurrency: 4 }, async (t) => {
         assert.deepEqual(await channel.drain(to), round);
       }
     }
+  });
+
+  it('a stored message whose delivery time is no time does not stop a shovel over TCP', async () => {
+    const { channel, from, to, set, holds, fill } = await pair();
+    const address = { host: '127.0.0.1', port: Number(new URL(uri).port) };
+    const ofRabbit = await connect(address, { clientProperties: { connection_name: 'Shovel old' } });
+    t.after(() => ofRabbit.destroy());
+    const properties = { headers: { 'x-opt-delivery-time': 'tomorrow' } };
+    (await ofRabbit.openChannel()).publish({ routingKey: from, properties, body: 'odd' });
+    await holds(from, 1);
+    await fill('next');
+    await set(remote);
+    await holds(to, 2);
+    assert.deepEqual(await channel.drain(to), ['odd', 'next']);
   });
 
   await Promise.all(tests);
