@@ -91,13 +91,22 @@ export class Channels implements Ending {
     this.byNumber.delete(channel.number);
   }
 
-  /** Pauses consumers when the output is full, and resumes them when it has room. */
+  /**
+   * Pauses consumers when the output is full, and resumes them when it has room. A channel that fills it again at once, as
+   * with direct replies, resumes last the next time.
+   */
   onOutputFlow(isOpen: boolean): void {
-    for (const channel of this.byNumber.values()) {
+    const { byNumber, host } = this;
+    let filling: Channel | null = null;
+    for (const channel of byNumber.values()) {
       if (channel.state !== 'open') continue;
       if (isOpen) channel.onRoom();
       else channel.consuming.updateFlow();
+      if (isOpen && !host.outbox.isFlowOpen) filling ??= channel;
     }
+    if (filling === null || byNumber.get(filling.number) !== filling) return;
+    byNumber.delete(filling.number);
+    byNumber.set(filling.number, filling);
   }
 
   /** Called when the client has read most of its answers. */

@@ -134,6 +134,7 @@ export class ReplyDestination implements ReplyConsumer, ReplyTarget, DeadlineIte
     if (!isOpen || this.held.length === 0) return;
     while (this.isOpen && this.held.length > 0) this.hand(this.takeHeld());
     this.restartWait();
+    this.directory.takenAtMs.set(this.memory, this.takenAtMs);
     this.countAs('input');
   }
 
@@ -148,7 +149,8 @@ export class ReplyDestination implements ReplyConsumer, ReplyTarget, DeadlineIte
   advance(nowMs: number): void {
     if (this.held.length === 0) return;
     const { clock, deadlines } = this.directory.time;
-    const stalledAtMs = dueMs(clock, this.takenAtMs, STALLED_MS);
+    const takenAtMs = Math.max(this.takenAtMs, this.directory.takenAtMs.get(this.memory) ?? this.takenAtMs);
+    const stalledAtMs = dueMs(clock, takenAtMs, STALLED_MS);
     if (nowMs < stalledAtMs) deadlines.set(this, stalledAtMs);
     else this.countAs('kept');
   }
@@ -213,6 +215,8 @@ export class ReplyDirectory {
   /** Asks another node. Resolves with true only if it answers that the consumer has ended. Set in a cluster. */
   isGoneFrom: (nodeId: string, address: string) => Promise<boolean> = async () => false;
   readonly time: ReplyTime;
+  /** When each connection last took a held reply, on any of its channels. */
+  readonly takenAtMs = new WeakMap<MemoryHolder, number>();
   private readonly byAddress = new Map<string, ReplyDestination>();
   private readonly random: (bytes: number) => Buffer;
   private readonly distant: DistantReplies | null;

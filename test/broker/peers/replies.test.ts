@@ -191,7 +191,7 @@ function slowConversation(node: 'a' | 'b') {
     two.a.broker.advance(two.a.clock.nowMs);
     two.settle();
   };
-  return { two, asker, reply, closes, isPaused, serve, pass };
+  return { two, asker, session, reply, closes, isPaused, serve, pass };
 }
 
 for (const node of ['a', 'b'] as const) {
@@ -235,6 +235,20 @@ for (const node of ['a', 'b'] as const) {
     assert.deepEqual([isPaused(), closes, two.a.broker.clientMemory.bytes], [false, [], 0]);
   });
 }
+
+test('a client has not stalled while it takes the replies of another channel', () => {
+  const { two, session, isPaused, serve, pass } = slowConversation('a');
+  const other = session.createReplyConsumer(new Client(two.a), two.a.broker.nextHolderId());
+  serve(60);
+  pass(STALLED_MS - 1);
+  other.setFlow(false);
+  new Client(two.a).publish('small', other.address);
+  other.setFlow(true);
+  pass(STALLED_MS - 1);
+  assert.equal(isPaused(), true);
+  pass(1);
+  assert.equal(isPaused(), false);
+});
 
 test('a server does not wait for a slow client behind a lost link, and pauses again on the next link', () => {
   const { two, isPaused, serve } = slowConversation('b');
