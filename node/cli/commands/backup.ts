@@ -91,7 +91,7 @@ async function restore(context: CommandContext): Promise<void> {
       summary = textField(reply, 'summary');
       if (dryRun) world.writeOut('Dry run: nothing was changed. A restore would:\n');
       for (const line of isWhole ? [] : textsOf(reply, 'lines')) world.writeOut(`${line}\n`);
-      for (const note of textsOf(reply, 'notes')) world.writeErr(`Warning: ${tableCell(note)}\n`);
+      for (const note of textsOf(reply, 'notes')) world.writeErr(`Warning: ${note.replace(/[^\n]+/g, tableCell)}\n`);
     },
   );
   if (!isWhole && !options.isQuiet) world.writeErr(`${summary}\n`);
