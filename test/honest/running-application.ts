@@ -124,7 +124,7 @@ export class RunningApplication implements Owner {
     this.steadyPublishing = Promise.all(runs).catch((error) => this.onError(error));
   }
 
-  /** Resolves when all jobs are done, and the queues have what they should. */
+  /** Resolves when all jobs are done, and the queues hold the expected messages. */
   async finish(): Promise<void> {
     const { application, jobs } = this;
     this.begin('it waits for its jobs');

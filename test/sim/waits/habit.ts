@@ -9,7 +9,7 @@ import { Worker } from './tenants.ts';
 import type { Replicas, WaitWorld } from './wait-world.ts';
 
 export interface Habit {
-  /** What it fills. Null: it needs few bytes, so it may be added to a life with another habit. */
+  /** The resource that it fills. Null: it needs few bytes, so it may be added to a life with another habit. */
   readonly fills: 'disk' | 'memory' | null;
   /** The limits that it reaches. Its lives always shrink them. */
   readonly limits?: readonly LimitName[];
