@@ -2,7 +2,7 @@
  * Tells one database when it can be reopened after a write has found the disk full. The space comes from the reserve,
  * from other programs, or from the database itself: reopening deletes what an interrupted compaction or write has left.
  */
-import type { SpaceWatch } from '../database/database.ts';
+import type { SpaceWatch } from '../database/full-disk.ts';
 import { type OpeningSpace, openingSpace } from '../level-files/orphans.ts';
 import type { Reserve } from './reserve.ts';
 

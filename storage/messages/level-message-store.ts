@@ -13,7 +13,8 @@ import { PART_LANE } from '../../proto/entry/part-entry.ts';
 import { VALUE_BYTES_MIN } from '../bodies/references.ts';
 import { isSealed, VALUE_HEADER_BYTES, VALUE_VERSION } from '../database/checksum.ts';
 import { type DamagePolicy, reportDamage } from '../database/damage.ts';
-import { type CommitSource, Database, type DatabaseOptions, type SpaceWatch } from '../database/database.ts';
+import { type CommitSource, Database, type DatabaseOptions } from '../database/database.ts';
+import type { SpaceWatch } from '../database/full-disk.ts';
 import { DamageError, type KeyValue, type KeyValueDatabase, type WriteBatch } from '../database/key-value.ts';
 import {
   KeySpace,

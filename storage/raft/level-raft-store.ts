@@ -6,7 +6,8 @@
  */
 import { invariant } from '../../proto/base/invariant.ts';
 import type { TurnQueue } from '../../proto/base/time/turn-queue.ts';
-import { type CommitSource, Database, type DatabaseOptions, type SpaceWatch } from '../database/database.ts';
+import { type CommitSource, Database, type DatabaseOptions } from '../database/database.ts';
+import type { SpaceWatch } from '../database/full-disk.ts';
 import type { KeyValueDatabase, WriteBatch } from '../database/key-value.ts';
 import { loadRaft, type RowFilter } from './raft-load.ts';
 import {

@@ -15,7 +15,8 @@
  */
 import { ownBytes } from '../../proto/base/bytes/copy-bytes.ts';
 import { asError } from '../../proto/base/text/error-text.ts';
-import type { CommitSource, Database, SpaceWatch } from '../database/database.ts';
+import type { CommitSource, Database } from '../database/database.ts';
+import type { SpaceWatch } from '../database/full-disk.ts';
 import { isNoSpace, type SharedFile, type SharedSpace, type WriteBatch } from '../database/key-value.ts';
 import { Prefix } from '../database/message-keys.ts';
 import { GROWTH_MAX } from '../database/snappy.ts';

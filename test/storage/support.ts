@@ -7,7 +7,8 @@ import { TurnQueue } from '../../proto/base/time/turn-queue.ts';
 import { Address } from '../../proto/entry/address.ts';
 import { joinedMessage } from '../../proto/entry/message.ts';
 import { QueuedMessage } from '../../proto/entry/queued-message.ts';
-import type { DatabaseOptions, SpaceWatch } from '../../storage/database/database.ts';
+import type { DatabaseOptions } from '../../storage/database/database.ts';
+import type { SpaceWatch } from '../../storage/database/full-disk.ts';
 import { type KeyValueDatabase, WriteBatch } from '../../storage/database/key-value.ts';
 import { called } from '../../storage/database/steps.ts';
 import type {

@@ -4,7 +4,8 @@
  */
 import { isSealed } from '../../../storage/database/checksum.ts';
 import { PAUSE_MS, type Patience } from '../../../storage/database/commit-gathering.ts';
-import type { CommitMeters, SpaceWatch } from '../../../storage/database/database.ts';
+import type { CommitMeters } from '../../../storage/database/database.ts';
+import type { SpaceWatch } from '../../../storage/database/full-disk.ts';
 import type { KeyValueDatabase } from '../../../storage/database/key-value.ts';
 import type { CommitProgress } from '../../../storage/database/stall-watch.ts';
 import { LevelMessageStore } from '../../../storage/messages/level-message-store.ts';

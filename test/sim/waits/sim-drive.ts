@@ -5,7 +5,7 @@
  *   [ database | temporary and foreign files | reserve | free: the alarm begins below FREE_LIMIT_BYTES ]
  */
 import type { SpoolHandle } from '../../../node/network/input/spool-file.ts';
-import type { SpaceWatch } from '../../../storage/database/database.ts';
+import type { SpaceWatch } from '../../../storage/database/full-disk.ts';
 import type { KeyValueDatabase } from '../../../storage/database/key-value.ts';
 import { Reserve } from '../../../storage/directory/reserve.ts';
 import { DiskSpaceWatch } from '../../../storage/directory/space-watch.ts';
