@@ -80,6 +80,10 @@ export function memoryLimits(watermark: Watermark, totalBytes: number): MemoryLi
   return { limitBytes, ceilingBytes: Math.max(limitBytes, Math.floor((limitBytes + totalBytes) / 2)) };
 }
 
+export function cacheBytesMax(limitBytes: number, heapLimitBytes: number): number {
+  return Math.min(CACHE_BYTES_MAX, CACHE_SHARE * Math.min(limitBytes, heapLimitBytes));
+}
+
 type Level = 'normal' | 'high' | 'critical';
 
 export class MemoryMonitor {
@@ -170,7 +174,7 @@ export class MemoryMonitor {
   }
 
   private allowCaches({ heapLimitBytes }: MemoryReading): void {
-    this.caches.setLimit(Math.min(CACHE_BYTES_MAX, CACHE_SHARE * Math.min(this.limits.limitBytes, heapLimitBytes)));
+    this.caches.setLimit(cacheBytesMax(this.limits.limitBytes, heapLimitBytes));
   }
 
   /** Returns whether unfinished work is a substantial part of the memory, and the alarm would end without it. */

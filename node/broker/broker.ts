@@ -25,14 +25,12 @@ import { type DiskSpace, type Holder, shareDisk } from './alarms/disk-room.ts';
 import { PeerAlarms } from './alarms/peer-alarms.ts';
 import { DeadlineHeap } from './base/deadlines.ts';
 import type { Limits } from './base/limits.ts';
-import { Loans } from './base/loans.ts';
 import { Refusal } from './base/refusal.ts';
-import { NodeShares, Share } from './base/shares.ts';
+import { Budgets } from './budgets.ts';
 import { DeadLetterPublisher } from './dead-letter/dead-letter.ts';
 import { createFaultLog } from './exchange/fault-log.ts';
 import type { TopicRights } from './exchange/matches.ts';
 import type { ExchangeTypes } from './exchange/registry.ts';
-import { ClientMemory } from './front-end/client-memory.ts';
 import { type BrokerForFrontEnds, ClientEvents } from './front-end/front-end.ts';
 import type { MessageStamp } from './front-end/message-stamp.ts';
 import { ReplyDirectory } from './front-end/reply-to.ts';
@@ -43,7 +41,6 @@ import { DropLog } from './meters/drop-log.ts';
 import type { RemotePeers } from './peers/remote-peers.ts';
 import type { GateContext } from './proxy/publish-gate.ts';
 import { QueueClient } from './proxy/queue-client.ts';
-import { WaitingMemory } from './proxy/waiting-memory.ts';
 import { Announcer } from './publishing/announcer.ts';
 import { Firehose } from './publishing/firehose.ts';
 import { vhostRefusal } from './publishing/permissions.ts';
@@ -54,7 +51,6 @@ import type { QueueContext } from './queue/context.ts';
 import type { LiveQueue } from './queue/live-queue.ts';
 import { LocalQueue } from './queue/local-queue.ts';
 import { FirstReads } from './queue/pager/first-reads.ts';
-import { WindowBudget } from './queue/pager/window-budget.ts';
 import type { HolderId } from './queue/queue.ts';
 import { QUEUE_TYPES } from './queue/registry.ts';
 import type { EffectivePolicy } from './queue/settings/arguments.ts';
@@ -154,15 +150,11 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
   readonly turn: TurnQueue;
   readonly alarms = new BrokerAlarmBoard();
   readonly peerAlarms: PeerAlarms;
-  readonly shares: NodeShares;
-  readonly waitingMemory: WaitingMemory;
-  readonly clientMemory: ClientMemory;
-  /** The account of all loans. */
-  readonly lent: NodeShares;
-  readonly output: Loans;
-  readonly largeReads: Loans;
-  /** The budget of the buffers between logs and sockets. Each kind is a holder, and only gets slower without room. */
-  readonly transit: Share;
+  readonly budgets: Budgets;
+  /** The budgets that front ends use. */
+  readonly waitingMemory: Budgets['waitingMemory'];
+  readonly clientMemory: Budgets['clientMemory'];
+  readonly output: Budgets['output'];
   readonly caches: CacheBudget;
   readonly churn = new Churn();
   readonly meters = new BrokerMeters();
@@ -198,7 +190,6 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     this.messageTime = parts.messageTime;
     this.turn = turn;
     const caches = parts.caches ?? new CacheBudget();
-    this.caches = caches;
     this.deadlines = new DeadlineHeap(parts.wake);
     const deadlines = this.deadlines;
     this.meters.dropLog = new DropLog(clock, deadlines, parts.onNote);
@@ -206,14 +197,12 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     this.peerAlarms = peerAlarms;
     this.alarms.subscribe(this);
     this.onAlarm();
-    this.shares = new NodeShares(limits.sharedBytesMax);
-    this.waitingMemory = new WaitingMemory(this.shares, limits.keptBytesMax, parts.onNote);
-    this.clientMemory = new ClientMemory(this.shares, limits);
-    this.lent = new NodeShares(limits.sharedBytesMax);
-    const lender = { clock, deadlines, shares: this.lent, connections: this.connections };
-    this.output = new Loans(lender);
-    this.largeReads = new Loans(lender);
-    this.transit = new Share(null, 0.75 * limits.sharedBytesMax);
+    const budgets = new Budgets({ ...parts, caches, deadlines, connections: this.connections });
+    this.budgets = budgets;
+    this.waitingMemory = budgets.waitingMemory;
+    this.clientMemory = budgets.clientMemory;
+    this.output = budgets.output;
+    this.caches = caches;
     this.gates = { clock, turn, deadlines, memory: this.waitingMemory };
     const wideFanout = new WideFanout(this.gates);
     const windDown = new WindDown(this.gates, wideFanout, () => this.queueClients());
@@ -275,12 +264,12 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       firstReads: new FirstReads(),
       dueLine: new Set(),
       hashSeed,
-      streamReads: new ReadBudget(lender, this.transit, turn),
+      streamReads: new ReadBudget(budgets.lender, budgets.transit, turn),
       output: this.output,
-      largeReads: this.largeReads,
-      shares: this.shares,
+      largeReads: budgets.largeReads,
+      shares: budgets.shares,
       largeQueues: new Set(),
-      windows: new WindowBudget(limits.windowBytesMax, limits.windowsBytesMax, parts.store),
+      windows: budgets.windows,
       meters: this.meters,
       limits,
     };
@@ -350,7 +339,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       publisherIdOf: (id, life) => publisherIdOf(metadata.view.get('nodes', id), life),
       deadlines: this.deadlines,
       output: this.output,
-      transit: this.transit,
+      transit: this.budgets.transit,
       monotonicMs: () => clock.monotonicMs(),
       pausedMsSince: (sinceMs) => pausedMs(clock, sinceMs),
       findQueue: (queueId) => this.leaderSideOf(queueId),
@@ -485,8 +474,7 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
       if (change.table === 'users') this.connections.closeOfUser(change.key, `user '${change.key}' is deleted`);
       if (change.table !== 'vhosts') continue;
       this.connections.closeOfVhost(change.key, `vhost '${change.key}' is down`);
-      this.shares.forgetVhost(change.key);
-      this.lent.forgetVhost(change.key);
+      this.budgets.forgetVhost(change.key);
     }
   }
 

@@ -14,8 +14,9 @@ const ORDERS = {
     ...['policy-source.ts', 'metadata-client.ts', 'metadata/'],
   ],
   'node/broker/': [
-    ...['broker.ts', 'stored/', 'sessions/', 'dead-letter/', 'publishing/', 'topology/', 'exchange/', 'peers/'],
+    ...['broker.ts', 'budgets.ts', 'stored/', 'sessions/', 'dead-letter/', 'publishing/', 'topology/', 'exchange/'],
     ...[
+      'peers/',
       'serving/',
       'leadership/',
       'proxy/',

@@ -50,7 +50,7 @@ export const ENTRY_BYTES = 400;
 /** The memory of a group's rest, in the queue and in its log. */
 export const REST_BYTES = 100;
 /** The memory that a working node needs without delayed messages and groups. */
-const BASE_BYTES = 128 * MIB;
+export const BASE_BYTES = 128 * MIB;
 
 /** The lower bounds apply if the memory limit is tiny, as when an operator sets it to 0 to block publishers. */
 export function limitsOf(settings: LimitSettings): Limits {

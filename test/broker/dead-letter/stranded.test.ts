@@ -165,7 +165,7 @@ for (const lack of ['a route', 'room']) {
     for (let i = 0; i < 30; i++) shop.expire(100, 2, 'source', 1000);
     const { waiting, lost } = fateOf(source);
     assert.ok(waiting > 1000 && lost > 0 && waiting + lost === 3000, `${waiting} wait`);
-    assert.ok(shop.world.broker.shares.bytes < 110_000);
+    assert.ok(shop.world.broker.budgets.shares.bytes < 110_000);
   });
 
   test(`on a node without a disk, that includes the contents of letters that lack ${lack}`, async () => {

@@ -75,7 +75,7 @@ for (const count of [MANY, TOO_MANY]) {
     for (let i = 0; i < 160; i++) retries.settle(1, i < 150 ? SettleOutcome.requeue : SettleOutcome.accept);
     const { ready, unsettled, work } = retries.status();
     assert.deepEqual([ready, unsettled, work?.delayed], [0, 0, 150]);
-    assert.ok(two.a.broker.shares.roomBytes > 0);
+    assert.ok(two.a.broker.budgets.shares.roomBytes > 0);
   });
 }
 
@@ -114,7 +114,7 @@ test('a stopped consumer shows its own prefetch, and its queue names the holders
   const { consumerCount, first, culprit, crowd: holders } = batches.status().work!.consumerShare!;
   assert.deepEqual([consumerCount, first.unsettled, culprit], [1, 100, { name: 'stuck-0', count: 250 }]);
   const queueCount = stuck.filter(({ held }) => held() > 100).length;
-  assert.deepEqual(holders, { queueCount, queueBytes: two.a.broker.shares.bytes, connectionBytes: 0 });
+  assert.deepEqual(holders, { queueCount, queueBytes: two.a.broker.budgets.shares.bytes, connectionBytes: 0 });
   for (const { settle } of [...stuck, ...stuck]) settle(250);
   assert.deepEqual([batches.held(), batches.status().work], [500, undefined]);
 });

@@ -115,7 +115,7 @@ test('replies wait for a full link', () => {
 
 /** Leaves the server's node this much room in its account. */
 function leaveRoom({ b: { broker } }: TwoBrokers, bytes: number): void {
-  broker.shares.ofVhost('other').add(broker.shares.roomBytes - bytes);
+  broker.budgets.shares.ofVhost('other').add(broker.budgets.shares.roomBytes - bytes);
 }
 
 for (const [ending, count] of [
@@ -125,19 +125,19 @@ for (const [ending, count] of [
   test(`a server whose replies wait beyond its share is paused until ${ending}`, () => {
     const { two, asker, server, reply } = conversation();
     leaveRoom(two, 16 * 2 ** 20);
-    const freeBytes = two.b.broker.shares.roomBytes;
+    const freeBytes = two.b.broker.budgets.shares.roomBytes;
     two.cut();
     const flows = BURST.map((body) => {
       server.publish(body, reply.address);
       return server.sink.flow.length;
     });
     assert.equal(flows.indexOf(1), 6, 'a vhost gets half of the rest, and a link seven eighths of that');
-    assert.ok(two.b.broker.shares.roomBytes >= freeBytes / 2, 'other vhosts do not pay for the excess');
+    assert.ok(two.b.broker.budgets.shares.roomBytes >= freeBytes / 2, 'other vhosts do not pay for the excess');
     if (count > 0) two.connect();
     else two.apply({ type: 'node-down', nodeId: NODE_A, incarnation: 1, hasEnded: true });
     two.settle();
     assert.deepEqual(
-      [server.sink.flow, asker.bodies.length, two.b.broker.shares.roomBytes],
+      [server.sink.flow, asker.bodies.length, two.b.broker.budgets.shares.roomBytes],
       [[false, true], count, freeBytes],
     );
   });
@@ -159,7 +159,7 @@ test('replies that arrive in one turn are all forgotten by the node of their ser
   const { two, server, reply } = conversation();
   for (const body of ['1', '2', '3']) server.publish(body, reply.address);
   two.settle();
-  assert.equal(two.b.broker.shares.bytes, 0);
+  assert.equal(two.b.broker.budgets.shares.bytes, 0);
 });
 
 const REPLY = 'x'.repeat(100_000);

@@ -131,7 +131,7 @@ for (const node of ['a', 'b'] as const) {
     const workers = [...names, 'small'].map((name) => new Worker(scene.two[node], name));
     await scene.settle();
     assert.equal(countsOf(workers), '1110001');
-    assert.ok(scene.two.a.broker.shares.bytes < LARGE.length, 'the queues keep their room for keys and rests');
+    assert.ok(scene.two.a.broker.budgets.shares.bytes < LARGE.length, 'the queues keep their room for keys and rests');
     workers[1]!.read();
     await scene.settle();
     assert.equal(countsOf(workers), '1111001');
@@ -142,7 +142,7 @@ for (const node of ['a', 'b'] as const) {
     }
     for (const worker of workers) worker.settle();
     await scene.settle();
-    assert.deepEqual([scene.two.a.broker.lent.bytes, scene.two.b.broker.lent.bytes], [0, 0]);
+    assert.deepEqual([scene.two.a.broker.budgets.lent.bytes, scene.two.b.broker.budgets.lent.bytes], [0, 0]);
   });
 
   test(`on node ${node}, a client that never reads is closed, but not a busy one`, async () => {
@@ -220,7 +220,7 @@ for (const node of ['a', 'b'] as const) {
       const others = [new Worker(scene.two[node], 'idle'), new Worker(scene.two[node], 'smaller', options)];
       await readAll(scene, ...others);
       assert.equal(countsOf(others), '12');
-      assert.ok(scene.two.a.broker.lent.bytes < 0.75 * LIKE_5_MB);
+      assert.ok(scene.two.a.broker.budgets.lent.bytes < 0.75 * LIKE_5_MB);
     });
   }
 
@@ -431,7 +431,7 @@ for (const isAutoAck of [false, true]) {
       getter.read();
       await scene.settle();
     }
-    assert.deepEqual([answersOf(getters), scene.two.a.broker.lent.bytes], ['111111', 0]);
+    assert.deepEqual([answersOf(getters), scene.two.a.broker.budgets.lent.bytes], ['111111', 0]);
     assert.equal((getters[0]!.source as QueueClient).holders.byId.size, isAutoAck ? 0 : 5);
   });
 
@@ -440,10 +440,10 @@ for (const isAutoAck of [false, true]) {
       const scene = await sceneWith({ q: [LARGE, LARGE] });
       const getters = times(2, () => new Getter(scene, isAutoAck));
       await scene.settle();
-      assert.equal(scene.two.a.broker.lent.bytes, 2 * LARGE.length);
+      assert.equal(scene.two.a.broker.budgets.lent.bytes, 2 * LARGE.length);
       end(scene, getters);
       await scene.settle();
-      assert.equal(scene.two.a.broker.lent.bytes, 0);
+      assert.equal(scene.two.a.broker.budgets.lent.bytes, 0);
     });
   }
 
@@ -452,7 +452,7 @@ for (const isAutoAck of [false, true]) {
     const client = new Client(scene.two.b);
     client.queue().get(scene.two.b.broker.nextHolderId(), isAutoAck, client, 0);
     await scene.settle();
-    assert.deepEqual([client.replies[0]?.type, scene.two.a.broker.lent.bytes], ['got', 0]);
+    assert.deepEqual([client.replies[0]?.type, scene.two.a.broker.budgets.lent.bytes], ['got', 0]);
   });
 }
 
@@ -473,10 +473,10 @@ test('after a cancel through another node, no loan waits for the acknowledgement
   const scene = await sceneWith({ q: [LARGE] });
   const worker = new Worker(scene.two.b);
   await scene.settle();
-  assert.equal(scene.two.a.broker.lent.bytes, LARGE.length);
+  assert.equal(scene.two.a.broker.budgets.lent.bytes, LARGE.length);
   worker.queue().cancel(worker.holder, worker, 0);
   await scene.settle();
-  assert.equal(scene.two.a.broker.lent.bytes, 0);
+  assert.equal(scene.two.a.broker.budgets.lent.bytes, 0);
 });
 
 test('whatever the workers have done, each message is acknowledged once when they read again, and no loan remains', async () => {
@@ -511,7 +511,7 @@ test('whatever the workers have done, each message is acknowledged once when the
       workers.forEach(ack);
     }
     assert.deepEqual([done.length, new Set(done).size], [16, 16]);
-    assert.deepEqual([scene.two.a.broker.lent.bytes, scene.two.b.broker.lent.bytes], [0, 0]);
+    assert.deepEqual([scene.two.a.broker.budgets.lent.bytes, scene.two.b.broker.budgets.lent.bytes], [0, 0]);
   });
   await fc.assert(property, { seed: 1, numRuns: 5, endOnFailure: true });
 });

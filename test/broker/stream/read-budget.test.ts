@@ -152,7 +152,8 @@ test('a filter passes over a large chunk without fetching it', async () => {
 });
 
 test('the windows of all readers stay within their limit, and the room of a closed one returns', () => {
-  const { clock, connections, shares, turn } = new Scene().two.a.broker;
+  const { clock, connections, budgets, turn } = new Scene().two.a.broker;
+  const { shares } = budgets;
   const transit = new Share(null, 32_000_000);
   const budget = new ReadBudget({ clock, connections, shares, deadlines: { set() {} } }, transit, turn);
   const grown = (): number => times(10, String).reduce((bytes) => budget.resize(bytes, 2 * bytes), WINDOW_BYTES_MIN);
@@ -174,7 +175,7 @@ test('readers that have taken all room hold up no other vhost', () => {
     clock: broker.clock,
     deadlines: { set() {} },
     connections: broker.connections,
-    shares: broker.shares,
+    shares: broker.budgets.shares,
   });
   const loaded: string[] = [];
   for (const key of ['a1', 'a2', 'a3', 'a4', 'b1', 'b2', 'b3']) {
@@ -189,7 +190,8 @@ test('readers that have taken all room hold up no other vhost', () => {
 
 test('a connection is no longer named as slow as soon as it has given back all its loans', () => {
   const { broker } = sceneForFour().two.a;
-  const { clock, connections, shares } = broker;
+  const { clock, connections } = broker;
+  const { shares } = broker.budgets;
   const loans = new Loans<null>({ clock, deadlines: { set() {} }, connections, shares });
   const message = () => ({ bytes: Buffer.alloc(1), bodyTail: [], bodyBytes: 10 * PIECE_BYTES }) as unknown as Message;
   const ends = ['a', 'a', 'b', 'c', 'c'].map((connectionName) =>

@@ -166,9 +166,12 @@ test('a large message counts for its vhost until the response of a poll has take
   const large = MEGABYTE.repeat(20);
   const queue = await queueWith([large, 'a']);
   const response = await queue.client.open({ count: 2, ack_timeout: 600 }, { accept: 'application/json' });
-  assert.equal(parts.broker.lent.bytes, large.length);
+  assert.equal(parts.broker.budgets.lent.bytes, large.length);
   const messages = (await json(response)) as HttpMessage[];
-  assert.deepEqual([messages.length, messages[0]!.payload.length, parts.broker.lent.bytes], [1, large.length, 0]);
+  assert.deepEqual(
+    [messages.length, messages[0]!.payload.length, parts.broker.budgets.lent.bytes],
+    [1, large.length, 0],
+  );
   await queue.has(1, 1, 0);
   assert.equal((await queue.client.ack(...messages)).status, 204);
 });

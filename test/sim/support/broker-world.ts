@@ -121,7 +121,9 @@ export class BrokerWorld extends MetadataWorld implements BrokerPartEvents, Clie
   /** Whether promise callbacks may be pending. The database format, streams, front-ends and loans use promises. */
   protected get isPromising(): boolean {
     if (this.options.isLevel || this.streams.length > 0 || this.hasFrontEnds || this.promises.size > 0) return true;
-    return this.brokers.values().some(({ broker }) => broker !== null && broker.largeReads.deadlineIndex !== -1);
+    return this.brokers
+      .values()
+      .some(({ broker }) => broker !== null && broker.budgets.largeReads.deadlineIndex !== -1);
   }
 
   onPromise(part: BrokerPart, promise: Promise<unknown>): void {
