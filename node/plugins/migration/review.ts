@@ -35,7 +35,7 @@ export function findingOf(
 }
 
 /** Returns the value of an argument or of the policy. */
-function settingOf(queue: SourceQueue, key: string): unknown {
+export function settingOf(queue: SourceQueue, key: string): unknown {
   return queue.arguments?.[`x-${key}`] ?? queue.effective_policy_definition?.[key];
 }
 
