@@ -6,6 +6,7 @@ import { autocompleteCommand } from './commands/autocomplete.ts';
 import { backupCommands } from './commands/backup.ts';
 import { changeCommands } from './commands/change.ts';
 import { clusterCommands } from './commands/cluster.ts';
+import { decommissionCommand } from './commands/decommission.ts';
 import { definitionCommands } from './commands/definitions.ts';
 import { explainCommands } from './commands/explain.ts';
 import { healthCommands } from './commands/health.ts';
@@ -37,6 +38,7 @@ export function allCommands(added: readonly CliCommand[]): readonly CliCommand[]
     ...backupCommands,
     ...explainCommands,
     ...clusterCommands,
+    decommissionCommand,
     ...podCommands,
     ...added,
     ...membershipCommands,

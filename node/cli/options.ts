@@ -93,9 +93,11 @@ const DEFAULT_TIMEOUTS = new Map([
   ['close_all_connections', 'infinity'],
   ['close_all_user_connections', 'infinity'],
   ['consume_event_stream', 'infinity'],
+  ['decommission', 'infinity'],
   ['migrate', 'infinity'],
   ['rebalance', 'infinity'],
   ['restore', 'infinity'],
+  ['upgrade', '600'],
 ]);
 
 /** Returns the flag that the user types, for example `--if-empty` for `ifEmpty`. */

@@ -44,6 +44,8 @@ export class NodeHost implements ProcessOperations {
   private isCommandRunning = false;
   /** The restart that opens links for the first join. All joining nodes wait for it. */
   private restarting: Promise<void> | null = null;
+  /** The running or completed `depart`. */
+  private departure: Promise<void> | null = null;
   /** The number of stops that were asked for. A stop cancels a restart. */
   private stopCount = 0;
   /** True if the next start opens links, because a node has asked to join. */
@@ -143,6 +145,25 @@ export class NodeHost implements ProcessOperations {
     return this.runOffline((commands) => commands.reset());
   }
 
+  get hasDeparture(): boolean {
+    return this.departure !== null;
+  }
+
+  depart(): Promise<void> {
+    this.departure ??= this.stopApp()
+      .then(() => this.reset())
+      .catch((error: unknown) => {
+        this.departure = null;
+        if (!(error instanceof AdminRefusal)) throw error;
+        const advice = 'its broker is stopped. Run start_app, and repeat decommission';
+        throw new AdminRefusal(
+          'unavailable',
+          `${this.name} is still a member, and ${advice}. The cause: ${error.message}`,
+        );
+      });
+    return this.departure;
+  }
+
   forceReset(): Promise<void> {
     return this.runOffline((commands) => commands.forceReset());
   }
@@ -196,6 +217,7 @@ export class NodeHost implements ProcessOperations {
   }
 
   private begin(): Start {
+    this.departure = null;
     const giveUp = new AbortController();
     const { adminEndpoint } = this;
     const sinceMs = this.options.clock.monotonicMs();

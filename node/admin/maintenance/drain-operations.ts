@@ -10,8 +10,8 @@
  * Before it leaves, the node marks itself as leaving and waits until the controller has moved its replicas. It also
  * waits for nodes that began to leave earlier, so that a majority of the voters is always available.
  *
- * Both procedures have a time limit. A node that could not leave remains a member, and stays drained until its next
- * start.
+ * For the hook of a pod, both procedures have a time limit. A node that could not leave remains a member, and stays drained
+ * until its next start. `decommission` has the time to be stricter: it leaves only while all other members answer.
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
@@ -24,11 +24,12 @@ import { fetchModeOf } from '../../../cluster/replicas/joins/sync-orders.ts';
 import type { Clock } from '../../../proto/base/time/clock.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import { within } from '../../base/within.ts';
-import { names, queueNames } from '../../base/words.ts';
+import { count, names, queueNames } from '../../base/words.ts';
 import type { Log } from '../../plugin-api/log.ts';
 import { propose } from '../metadata-proposer.ts';
 import type { PolicyNames } from '../objects/policy-names.ts';
 import type { ClusterPeers, ReplicaStatusSource } from '../peers/cluster-peers.ts';
+import { departureEffects } from './departure-effects.ts';
 import { StopImpact, type StopPeers } from './stop-impact.ts';
 
 const PAUSE_MS = 200;
@@ -43,6 +44,8 @@ const AGREEMENT_MS = 2000;
 const LEAVING_MS_MAX = 30_000;
 /** Maximum wait for replicas that do not fetch messages, or whose nodes are silent. */
 const STANDSTILL_MS = 30_000;
+/** The number of queues that a line of progress names. */
+const PROGRESS_QUEUES_MAX = 3;
 
 interface DrainPeers extends StopPeers, Pick<ClusterPeers, 'handOver' | 'minority'> {
   readonly replicas: ReplicaStatusSource;
@@ -68,6 +71,15 @@ export interface DrainRequest {
   readonly reason: string;
   /** True if members that are down will be started again. False if the whole cluster may be stopping. */
   readonly expectsMembers?: boolean;
+}
+
+export interface DepartureState {
+  readonly isLeaving: boolean;
+  /** Why the node cannot begin to leave, or null. */
+  readonly obstacle: string | null;
+  /** The queues or members that keep the node from leaving now, or null. */
+  readonly waitsFor: string | null;
+  readonly effects: readonly string[];
 }
 
 /** Prepares a shutdown: moves the queue leaders to other nodes, and accepts no new ones until the next start. */
@@ -100,6 +112,74 @@ export class DrainOperations {
     const harm = this.whyNotStop(impact);
     if (harm !== null) log.warn(`a stop of this node is not safe: ${harm}`);
     return harm;
+  }
+
+  departure(): DepartureState {
+    const { metadata, nodeId, policies } = this.parts;
+    const isPinned = (queue: QueueDefinition): boolean =>
+      policies.namesOfQueue(queue).definition['ha-mode'] === 'nodes';
+    const effects = departureEffects(metadata.view, nodeId, isPinned);
+    return { isLeaving: this.isLeaving, obstacle: this.obstacle(), waitsFor: this.waitsFor(), effects };
+  }
+
+  /**
+   * Marks this node as leaving, so that the controller moves its replicas. Returns true if it can leave now.
+   * @throws AdminRefusal unavailable
+   */
+  async prepareDeparture(): Promise<boolean> {
+    const { log } = this.parts;
+    if (!this.isLeaving) {
+      const refusal = this.obstacle() ?? (await this.mark(true));
+      if (refusal !== null) throw new AdminRefusal('unavailable', refusal);
+      log.info('this node is decommissioned: its queues move to other nodes');
+    }
+    return this.isLeaving && this.waitsFor() === null;
+  }
+
+  private get isLeaving(): boolean {
+    return this.parts.metadata.view.get('nodes', this.parts.nodeId)?.drain?.isLeaving === true;
+  }
+
+  private obstacle(): string | null {
+    const { metadata, nodeId } = this.parts;
+    if (this.isLeaving) return null;
+    const others = [...metadata.view.rows('nodes')].filter((node) => node.nodeId !== nodeId);
+    if (others.length === 0) return 'there is no other node';
+    const absent = this.absentMembers();
+    if (absent.length > 0) {
+      return `all other members must answer. Start ${names(absent)}, or remove a lost node with forget_cluster_node`;
+    }
+    const hasHeir = others.some(({ kind, drain }) => kind === 'disc' && drain === undefined);
+    return hasHeir ? null : 'its queues need another disc node that is neither drained nor leaving';
+  }
+
+  private waitsFor(): string | null {
+    const absent = this.absentMembers();
+    if (absent.length > 0) return `an answer of ${names(absent)}`;
+    const held = this.heldQueues();
+    if (held.length > 0) return `${count(held.length, 'queue')} to move: ${this.progressOf(held)}`;
+    const earlier = this.earlier(new Map());
+    return earlier === null ? null : `${earlier.name}, which leaves first`;
+  }
+
+  /** Without one of these, the members that stay could lack a majority, and their queues a copy. */
+  private absentMembers(): readonly string[] {
+    const { metadata, nodeId, peers } = this.parts;
+    if (peers === null) return [];
+    const impact = new StopImpact(metadata.view, nodeId, peers);
+    const others = [...metadata.view.rows('nodes')].filter((node) => node.nodeId !== nodeId);
+    return others.filter((node) => !impact.answers(node.nodeId)).map(({ name }) => name);
+  }
+
+  /** Names the first queues. Only the leader of a queue knows how much a new replica has fetched. */
+  private progressOf(queues: readonly QueueDefinition[]): string {
+    const texts = queues.slice(0, PROGRESS_QUEUES_MAX).map((queue) => {
+      const replicas = this.parts.peers?.replicas.status(queue)?.replicas ?? [];
+      const shares = replicas.flatMap(({ isInSync, synced }) => (isInSync || synced === null ? [] : synced));
+      const copied = shares.length === 0 ? '' : ` (${Math.floor(100 * Math.min(...shares))} % copied)`;
+      return `'${queue.name}' in vhost '${queue.vhost}'${copied}`;
+    });
+    return texts.join(', ') + (queues.length > texts.length ? ' and others' : '');
   }
 
   private whyNotStop(impact: StopImpact): string | null {
@@ -181,7 +261,8 @@ export class DrainOperations {
     if (refusal !== null) return refusal;
     const downSinceMs = new Map<string, number>();
     for (;;) {
-      const heldCount = this.countHeld();
+      if (!this.isLeaving) return 'an operator has revived it';
+      const heldCount = this.heldQueues().length;
       const earlier = this.earlier(downSinceMs);
       if (heldCount === 0 && earlier === null) return null;
       if (this.nowMs() >= untilMs) {
@@ -205,14 +286,12 @@ export class DrainOperations {
     }
   }
 
-  /** Counts the queues that have a replica on this node, except transient and exclusive ones. */
-  private countHeld(): number {
+  /** Returns the queues that have a replica on this node, except transient and exclusive ones. */
+  private heldQueues(): readonly QueueDefinition[] {
     const { metadata, nodeId } = this.parts;
-    let count = 0;
-    for (const queue of metadata.view.rows('queues')) {
-      if (queue.owner === null && membersOf(queue).includes(nodeId)) count++;
-    }
-    return count;
+    return [...metadata.view.rows('queues')].filter(
+      (queue) => queue.owner === null && membersOf(queue).includes(nodeId),
+    );
   }
 
   /** Returns a member that began to leave before this node and must be waited for, or null. */

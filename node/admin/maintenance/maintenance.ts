@@ -92,12 +92,12 @@ export class Maintenance {
     await peers?.shedLeaders();
   }
 
+  /** Also ends a departure that is not complete. */
   private async revive(): Promise<void> {
     const {
       metadata,
       stores: { nodeId, incarnation },
     } = this.parts;
-    this.refuseIfLeaving();
     await this.listen(true);
     if (metadata.view.get('nodes', nodeId)?.drain === undefined) return;
     await propose(metadata, { type: 'revive-node', nodeId, incarnation });

@@ -110,6 +110,12 @@ export const adminMethods: Readonly<Record<string, ServedMethod>> = {
   ForgetClusterNode: change(async ({ cluster }, { name }: Named) => ({ effects: await cluster.forget(name) })),
   PreviewForgetClusterNode: question(({ cluster }, { name }: Named) => ({ effects: cluster.previewForget(name) })),
   Drain: change(async ({ drain }, request: DrainRequest) => ({ whyNot: await drain.drain(request) })),
+  PreviewDecommission: question(({ drain }) => drain.departure()),
+  Decommission: change(async (operations) => {
+    const hasLeft = operations.process.hasDeparture || (await operations.drain.prepareDeparture());
+    if (hasLeft) await operations.process.depart();
+    return { hasLeft };
+  }),
 
   ListQueues: table('queues'),
   ListExchanges: table('exchanges'),

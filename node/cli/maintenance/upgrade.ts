@@ -36,7 +36,7 @@ export const upgradeCommands: readonly CliCommand[] = [
   }),
   command({
     name: 'revive',
-    summary: 'Ends maintenance mode',
+    summary: 'Ends maintenance mode, or a decommission that is not complete',
     banner: (_args, _options, nodeName) =>
       `Will put node ${nodeName} back into regular operating mode. The node will again serve client traffic and host primary queue replicas.`,
     run: ({ link }) => link.call('SetMaintenanceMode', { isOn: false }),

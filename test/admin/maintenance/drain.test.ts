@@ -136,6 +136,68 @@ test('if two nodes leave at once, the second waits until the first is removed', 
   assert.deepEqual(world.handedOver, []);
 });
 
+test('decommission begins only if all other members answer and one can take the queues', async () => {
+  const world = new World();
+  const drain = world.drainOf('C');
+  const refuses = async (message: RegExp): Promise<void> => {
+    assert.match(drain.departure().obstacle ?? '', message);
+    await assert.rejects(drain.prepareDeparture(), { message });
+    assert.equal(drain.departure().isLeaving, false);
+  };
+  world.unlinked = ['B'];
+  await refuses(/^all other members must answer\. Start '.*B.*'/);
+  [world.unlinked, world.stalled] = [[], ['A']];
+  await refuses(/^all other members must answer\. Start '.*A.*'/);
+  world.stalled = [];
+  for (const nodeId of ['A', 'B'])
+    world.metadata.apply({ type: 'drain-node', nodeId, incarnation: 1, isLeaving: false });
+  await refuses(/neither drained nor leaving/);
+});
+
+test('a decommissioned node leaves only after its queues and earlier nodes, and while all members answer', async () => {
+  const world = new World();
+  world.declare('quorum', {});
+  const [first, second] = [world.drainOf('C'), world.drainOf('B')];
+  const waits = async (drain: DrainOperations, reason: RegExp): Promise<void> => {
+    assert.equal(await drain.prepareDeparture(), false);
+    assert.match(drain.departure().waitsFor ?? '', reason);
+  };
+  await waits(first, /^1 queue to move: 'q' in vhost '\/'$/);
+  const { vhost, name, id } = world.metadata.queue('q');
+  world.metadata.apply({ type: 'delete-queue', vhost, name, id });
+  await waits(second, /C.*, which leaves first$/);
+  world.unlinked = ['A'];
+  await waits(first, /^an answer of '.*A.*'$/);
+  world.unlinked = [];
+  assert.equal(await first.prepareDeparture(), true);
+  world.metadata.apply({ type: 'remove-node', nodeId: 'C' });
+  assert.equal(await second.prepareDeparture(), true);
+});
+
+test('the preview of decommission says whether another node replaces a replica', () => {
+  for (const [replicas, policy, effect] of [
+    [['C'], {}, "Moves the only copy of queue 'q' in vhost '/' to another node."],
+    [['A', 'C'], {}, "Moves a replica of queue 'q' in vhost '/' to another node."],
+    [['A', 'C'], { 'ha-mode': 'nodes' }, "Removes a replica of queue 'q' in vhost '/'. No other node can replace it."],
+    [['A', 'B', 'C'], {}, "Removes a replica of queue 'q' in vhost '/'. No other node can replace it."],
+    [['A', 'B'], {}, 'Leaves 2 disc nodes. A cluster needs three to continue when one fails.'],
+  ] as const) {
+    const world = new World();
+    world.declare('classic', {}, [...replicas]);
+    world.policy = policy;
+    assert.equal(world.drainOf('C').departure().effects[0], effect);
+  }
+});
+
+test('the hook of a pod does not leave after the node was revived', async () => {
+  const world = new World();
+  world.declare('quorum', {});
+  const drained = world.drainOf('C').drain(leaving);
+  await nextTurn();
+  world.metadata.apply({ type: 'revive-node', nodeId: 'C', incarnation: 1 });
+  assert.equal(await drained, 'an operator has revived it');
+});
+
 test('a leaving node that has failed delays the next one by at most 30 seconds', async () => {
   const world = new World();
   assert.equal(await world.drainOf('C').drain(leaving), null);
