@@ -250,6 +250,7 @@ export const longTests = [
   'clustered/administration',
   'clustered/alarms',
   'clustered/backup',
+  'clustered/decommission',
   'clustered/members',
   'clustered/queues-that-end',
   'clustered/replicated',
