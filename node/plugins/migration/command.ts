@@ -3,11 +3,11 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { textField } from '../../admin/admin-codec.ts';
 import { type CommandContext, command } from '../../cli/command.ts';
 import { CommandFailure, ExitCode } from '../../cli/exit-code.ts';
-import { tableCell } from '../../cli/formatters.ts';
 import { UsageMistake } from '../../cli/options.ts';
 import type { Released } from './afterwards.ts';
 import type { Report } from './check.ts';
 import type { Ending, Left } from './ending.ts';
+import { findingSection, linesText, section, show } from './lines.ts';
 import { quotedName } from './plan.ts';
 import type { QueueStatus, Status, VhostStatus } from './status.ts';
 import type { Application } from './usage.ts';
@@ -77,15 +77,6 @@ async function call<Result>({ link }: CommandContext, name: string, input: objec
   );
 }
 
-function show<Result>(context: CommandContext, result: Result, linesOf: (result: Result) => readonly string[]): void {
-  context.print(context.isJson ? `${JSON.stringify(result)}\n` : `${linesText(linesOf(result))}\n`);
-}
-
-/** Names come from clients and can contain control characters. */
-function linesText(lines: readonly string[]): string {
-  return lines.map((line) => tableCell(line)).join('\n');
-}
-
 async function release(context: CommandContext): Promise<void> {
   const { vhost, isVhostGiven } = context.options;
   const input = { step: 'release', only_vhost: isVhostGiven ? vhost : undefined };
@@ -151,10 +142,6 @@ async function sayFindings(context: CommandContext): Promise<void> {
   if (report !== null && report.findings.length > 0) context.say(linesText([...findingLines(report).slice(1), '']));
 }
 
-function section(title: string, lines: readonly string[]): readonly string[] {
-  return lines.length === 0 ? [] : ['', title, ...lines.map((line) => `  ${line}`)];
-}
-
 /** Shows the first lines, and says how many follow. */
 function shortSection(title: string, lines: readonly string[], count = lines.length): readonly string[] {
   const shown = lines.slice(0, SHOWN_MAX);
@@ -180,15 +167,8 @@ function applicationLine({ name, user, vhost, host, connections, problem }: Appl
 }
 
 function findingLines({ findings }: Report): readonly string[] {
-  const linesOf = (kind: string) =>
-    findings
-      .filter((finding) => finding.kind === kind)
-      .flatMap(({ text, names, count, remedy }) => [
-        `- ${text}`,
-        `  ${names.join(', ')}${count > names.length ? ` and ${count - names.length} more` : ''}`,
-        `  Remedy: ${remedy}`,
-      ]);
-  return [...section('Behaves differently:', linesOf('differs')), ...section('Cannot move:', linesOf('stays'))];
+  const { differs = [], stays = [] } = Object.groupBy(findings, ({ kind }) => kind);
+  return [...findingSection('Behaves differently:', differs), ...findingSection('Cannot move:', stays)];
 }
 
 function reportLines(report: Report, step: string): readonly string[] {

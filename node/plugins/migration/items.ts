@@ -22,7 +22,12 @@ export interface Definitions {
   readonly topic_permissions?: readonly Fields[];
   readonly parameters?: readonly Readonly<Record<'vhost' | 'name' | 'component', string>>[];
   readonly global_parameters?: readonly { readonly name: string; readonly value: unknown }[];
-  readonly policies?: readonly { readonly vhost: string; readonly name: string; readonly definition: Fields }[];
+  readonly policies?: readonly {
+    readonly vhost: string;
+    readonly name: string;
+    readonly 'apply-to'?: string;
+    readonly definition: Fields;
+  }[];
   readonly exchanges?: readonly SourceExchange[];
   readonly queues?: readonly SourceQueue[];
   readonly bindings?: readonly (Readonly<Record<'vhost' | 'source' | 'destination' | 'destination_type', string>> & {

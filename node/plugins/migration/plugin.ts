@@ -1,6 +1,8 @@
 /**
  * `warrenctl migrate`: moves a running RabbitMQ to this cluster, or back. Every node follows the stored state (plan.ts):
  * it relays or holds its clients, and offers to run the task of each cutover.
+ *
+ * `warrenctl upgrade check` is here too, because it shares the checks of `migrate check`.
  */
 import { OnDemand } from '../../base/on-demand.ts';
 import { json } from '../../http/route.ts';
@@ -15,7 +17,10 @@ const LISTED_MAX = 500;
 
 export const migration: BuiltIn = {
   name: 'warren-migration',
-  commands: async () => [(await import('./command.ts')).migrateCommand],
+  commands: async () => [
+    (await import('./command.ts')).migrateCommand,
+    (await import('./upgrade/command.ts')).upgradeCommand,
+  ],
   serve(node, host) {
     const relays = new Relays(node);
     const steps = new OnDemand(async () => new (await import('./steps.ts')).Steps(node, relays)).get;

@@ -1,6 +1,7 @@
 /**
- * The findings of `migrate check` about requests that the old broker accepts and Warren refuses: ways into topic exchanges,
- * and passive declarations. Definitions do not say which user declares what, so every user counts that has the permissions.
+ * The findings of `migrate check` and `upgrade check` about requests that the old broker accepts and Warren refuses: ways into
+ * topic exchanges, and passive declarations. Definitions do not say which user declares what, so every user counts that has
+ * the permissions.
  */
 import { MetadataState } from '../../../cluster/metadata/state.ts';
 import { ANY_KEY, type PermissionKind, whenDecided } from '../../access/access.ts';
@@ -18,7 +19,7 @@ import type { SourceExchange, SourceQueue } from './source.ts';
 const LISTED_MAX = 500;
 /** Maximum number of names that are matched with permissions. That takes a few seconds. */
 export const CHECKS_MAX = 1_000_000;
-const RIGHTS = ['configure', 'write', 'read'] as const;
+export const RIGHTS = ['configure', 'write', 'read'] as const;
 /** Definitions lack the built-in exchanges. */
 const BUILT_IN = {
   '': 'direct',
@@ -34,13 +35,13 @@ const WAYS_REMEDY =
 
 export interface RefusalRules {
   /** Returns whether Warren checks the ways into this exchange. */
-  checksWaysInto(exchange: string): boolean;
+  checksWaysInto(exchange: string, vhost: string): boolean;
   /** True if the old broker needs no permission for a passive declaration. */
   readonly isPassiveFree: boolean;
   readonly checksMax?: number;
 }
 
-type TopicPermission = Omit<Permission, 'configure'> & { readonly exchange: string };
+export type TopicPermission = Omit<Permission, 'configure'> & { readonly exchange: string };
 
 /** A declaration that lets messages enter an exchange without a publisher. */
 interface Way {
@@ -85,7 +86,7 @@ export async function findingsOfRefusals(
     ),
     listed(
       review.ignored,
-      'Warren applies topic permissions to these exchanges, because they route by topics. RabbitMQ ignores them.',
+      'Warren applies topic permissions to these exchanges, because they route by topics. The old broker ignores them.',
       'Check that the patterns allow the keys of the applications.',
     ),
     listed(
@@ -96,9 +97,17 @@ export async function findingsOfRefusals(
     listed(
       [...review.unchecked],
       'These virtual hosts have too many users and objects, so not all refused declarations are listed.',
-      'Test their applications with Warren before the cutover.',
+      'Test their applications with this version of Warren first.',
     ),
   ].flat();
+}
+
+/** Returns the permissions of the definitions, judged by the rules of this release. */
+export function rightsIn(all: Definitions): InternalPermissions {
+  const state = new MetadataState();
+  for (const row of all.permissions ?? []) state.put('permissions', row);
+  for (const row of topicPermissionsOf(all)) state.put('topicPermissions', row);
+  return new InternalPermissions(state, () => {});
 }
 
 interface Objects {
@@ -119,10 +128,7 @@ class Review {
   private checksLeft: number;
 
   constructor(all: Definitions, rules: RefusalRules) {
-    const state = new MetadataState();
-    for (const row of all.permissions ?? []) state.put('permissions', row);
-    for (const row of topicPermissionsOf(all)) state.put('topicPermissions', row);
-    this.rights = new InternalPermissions(state, () => {});
+    this.rights = rightsIn(all);
     this.rules = rules;
     this.checksLeft = rules.checksMax ?? CHECKS_MAX;
   }
@@ -144,8 +150,8 @@ class Review {
     for (const [exchange, rows] of Map.groupBy(topics, (row) => row.exchange)) {
       const isPluginTopic = routesLikeTopic(declared.get(exchange));
       if (isPluginTopic) this.ignored.push(quotedName(declared.get(exchange)!));
-      if (!this.rules.checksWaysInto(exchange) || !(isPluginTopic || (types.get(exchange) ?? 'topic') === 'topic'))
-        continue;
+      const isTopic = isPluginTopic || (types.get(exchange) ?? 'topic') === 'topic';
+      if (!isTopic || !this.rules.checksWaysInto(exchange, rows[0]!.vhost)) continue;
       for (const { user, vhost } of rows) {
         const may = (kind: PermissionKind, name: string) => this.rights.isAllowed(user, vhost, kind, name);
         const mayWrite = (key: string | null) =>
@@ -234,12 +240,12 @@ function* waysOf({ queues, exchanges, bindings }: Objects, types: ReadonlyMap<st
   }
 }
 
-function routesLikeTopic(exchange: SourceExchange | undefined): boolean {
+export function routesLikeTopic(exchange: SourceExchange | undefined): boolean {
   const isDelayed = exchange?.type === 'x-delayed-message';
   return isDelayed ? exchange.arguments?.['x-delayed-type'] === 'topic' : exchange?.type === 'x-influxdb-storage';
 }
 
-function topicPermissionsOf({ topic_permissions: rows = [] }: Definitions): readonly TopicPermission[] {
+export function topicPermissionsOf({ topic_permissions: rows = [] }: Definitions): readonly TopicPermission[] {
   return rows.map(({ user, vhost, exchange, write, read }) => {
     return { user: `${user}`, vhost: `${vhost}`, exchange: `${exchange}`, write: `${write}`, read: `${read}` };
   });

@@ -11,7 +11,7 @@ const STATES =
 const TOTALS =
   'disable_stats=true&enable_queue_totals=true&columns=vhost,name,messages,messages_ready,messages_unacknowledged,messages_delayed';
 /** The states of a queue that serves its clients. */
-const SERVING = /^(running|live|idle|flow|paused|unsynchronised|.?syncing.*)$/;
+export const SERVING = /^(running|live|idle|flow|paused|unsynchronised|.?syncing.*)$/;
 
 export interface ListedQueue extends SourceQueue {
   readonly durable?: boolean;

@@ -29,6 +29,11 @@ const settings = {
 } as const;
 type ShovelHost = Host<typeof settings>;
 
+/** Returns why a stored definition cannot run, or null. `upgrade check` asks that for the shovels of the previous release. */
+export function shovelProblem(value: Readonly<Record<string, unknown>>): string | null {
+  return component.check?.(value as Record<string, Json>) ?? null;
+}
+
 export const shovel = {
   name: 'rabbitmq_shovel',
   api: 1,
