@@ -3,6 +3,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { repositoryRoot } from './repository-root.ts';
 
-export const RELEASES: readonly { readonly format: number; readonly commit: string }[] = JSON.parse(
-  readFileSync(join(repositoryRoot, 'deploy/releases.json'), 'utf8'),
-);
+export const RELEASES: readonly {
+  readonly version: string | null;
+  readonly format: number;
+  readonly commit: string;
+}[] = JSON.parse(readFileSync(join(repositoryRoot, 'deploy/releases.json'), 'utf8'));

@@ -27,6 +27,8 @@ class World {
   closed: readonly string[] = [];
   stalled: readonly string[] = [];
   policy = {};
+  /** The share of its log that each replica out of sync has. */
+  synced: number | null = null;
   onHandOver = (): void => {};
 
   drainOf(nodeId: string): DrainOperations {
@@ -79,7 +81,12 @@ class World {
           this.handedOver.push(nodeId);
           this.onHandOver();
         },
-        replicas: { status: (queue) => statusOf(queue as ReplicatedDefinition, null, false) },
+        replicas: {
+          status: (queue) => {
+            const status = statusOf(queue as ReplicatedDefinition, null, false);
+            return { ...status, replicas: status.replicas.map((it) => ({ ...it, synced: it.synced ?? this.synced })) };
+          },
+        },
         questions: { isLinked: (other) => !this.unlinked.includes(other) },
         isDiskStalled: (other) => this.stalled.includes(other),
         hasVote: () => true,
@@ -163,6 +170,10 @@ test('a decommissioned node leaves only after its queues and earlier nodes, and 
     assert.match(drain.departure().waitsFor ?? '', reason);
   };
   await waits(first, /^1 queue to move: 'q' in vhost '\/'$/);
+  assert.equal(first.departure().effects[0], "Continues to hand over queue 'q' in vhost '/'.");
+  alterInSync(world, 'q', ['A', 'C']);
+  world.synced = 0.425;
+  await waits(first, /'q' in vhost '\/' \(42 % copied\)$/);
   const { vhost, name, id } = world.metadata.queue('q');
   world.metadata.apply({ type: 'delete-queue', vhost, name, id });
   await waits(second, /C.*, which leaves first$/);
