@@ -30,7 +30,16 @@ const ORDERS = {
     ],
   ],
   'node/broker/queue/': [
-    ...['registry.ts', 'local-queue.ts', 'unusable-queue.ts', 'inspection/', 'delivery/', 'lifecycle/', 'contents/'],
+    ...[
+      'registry.ts',
+      'local-queue.ts',
+      'requests.ts',
+      'unusable-queue.ts',
+      'inspection/',
+      'delivery/',
+      'lifecycle/',
+      'contents/',
+    ],
     ...[
       'deduplication/',
       'dead-letters/',

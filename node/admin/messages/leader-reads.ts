@@ -17,12 +17,10 @@ import { preconditionFailed, type Refusal } from '../../broker/base/refusal.ts';
 import { QueueClient } from '../../broker/proxy/queue-client.ts';
 import type { LogRequest, LogSlice } from '../../broker/queue/contents-owner.ts';
 import type { BrowsedMessage, BrowseRequest, Place, Slice } from '../../broker/queue/inspection/browser.ts';
-import { type GroupOrder, isBlocked, listedGroups } from '../../broker/queue/inspection/group-figures.ts';
-import { SCHEDULED_LANE } from '../../broker/queue/lanes/ready-lanes.ts';
+import { type GroupOrder, listedGroups } from '../../broker/queue/inspection/group-figures.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import type { LocalQueue } from '../../broker/queue/local-queue.ts';
 import type { QueueReply, QueueReplySink, RemoveConditions } from '../../broker/queue/queue.ts';
-import { deliveryTimeOf } from '../../broker/queue/schedule/delivery-time.ts';
 import { ledQueueOf } from '../../broker/stored/internal-queues.ts';
 import { StreamClient } from '../../broker/stream/stream-client.ts';
 import { StreamLeader } from '../../broker/stream/stream-leader.ts';
@@ -195,12 +193,12 @@ export class LeaderReads {
 
 async function scan(queue: LocalQueue, question: ScanQuestion): Promise<ScanAnswer | null> {
   const { selection, skipCount, countMax } = question;
-  const { contents } = queue;
-  const until = question.until ?? contents.nextPosition;
-  const readyUntil = Math.min(until, contents.intake.readyEnd);
-  const waitingCount = contents.waitingCount + (contents.readyAfterCommit?.count ?? 0);
+  const { inspector } = queue;
+  const until = question.until ?? inspector.nextPosition;
+  const readyUntil = Math.min(until, inspector.readyEnd);
+  const { waitingCount } = inspector;
   const ids = selection.ids === null ? null : new Set(selection.ids);
-  const places = selection.ids?.map(placeOf).sort(orderOf(queue)) ?? null;
+  const places = selection.ids?.map(placeOf).sort(queue.inspector.order) ?? null;
   const from = firstFrom(queue, places, question.from);
   const count = hasFilter(selection) ? SLICE_COUNT_MAX : Math.min(SLICE_COUNT_MAX, skipCount + countMax);
   const slice = from === null ? { messages: [], next: null } : await browse(queue, { from, until, countMax: count });
@@ -219,7 +217,7 @@ async function scan(queue: LocalQueue, question: ScanQuestion): Promise<ScanAnsw
     examinedCount++;
     if (
       ids?.has(idOf(browsed.item)) === false ||
-      !(await matchesFilter(browsed.message, selection, contents.groups?.table.key))
+      !(await matchesFilter(browsed.message, selection, inspector.groupKey))
     )
       continue;
     if (skippedCount < skipCount) skippedCount++;
@@ -239,7 +237,7 @@ async function scan(queue: LocalQueue, question: ScanQuestion): Promise<ScanAnsw
 /** The backlog has no part in the time that this takes. */
 async function scanRunning(queue: LocalQueue, question: ScanQuestion): Promise<ScanAnswer | null> {
   const { selection, skipCount, countMax, from } = question;
-  const { contents } = queue;
+  const { inspector } = queue;
   const running = Array.from(queue.unsettled.all())
     .flatMap((holder) => Array.from(holder.items.values(), (item) => ({ item, request: holder.request })))
     .filter(({ item }) => item.position >= from.position && selection.ids?.includes(idOf(item)) !== false)
@@ -262,7 +260,7 @@ async function scanRunning(queue: LocalQueue, question: ScanQuestion): Promise<S
     const message = item.message ?? storedCopy();
     if (!message) continue; // it has been settled meanwhile
     message.retain();
-    if (!(await matchesFilter(message, selection, contents.groups?.table.key))) continue;
+    if (!(await matchesFilter(message, selection, inspector.groupKey))) continue;
     if (answer.skippedCount < skipCount) answer.skippedCount++;
     else {
       const connection = request?.description.connectionName ?? null;
@@ -286,9 +284,7 @@ export async function readLog(
   index: number,
   range: LogRequest['range'],
 ): Promise<LogSlice | null> {
-  const lane = queue?.contents.lanes.all().find(({ lane }) => lane === index);
-  if (queue === null || lane === undefined) return { items: [], next: range.until };
-  return within(ANSWER_MS, new Promise<LogSlice | null>((done) => queue.browse({ lane, range, done })));
+  return queue === null ? { items: [], next: range.until } : within(ANSWER_MS, queue.inspector.readLog(index, range));
 }
 
 /** Returns the groups that a question asks for, and the keys of those that are listed even if they have no messages. */
@@ -299,25 +295,22 @@ function chooseGroups(queue: LocalQueue, { countMax, order = 'size', key }: Grou
 }
 
 async function listGroups(queue: LocalQueue, question: GroupsQuestion): Promise<LeaderAnswers['groups'] | null> {
-  const { contents } = queue;
+  const { inspector } = queue;
   queue.wake(); // for the current time
   const { chosen, pinned, unknownCount } = chooseGroups(queue, question);
   const rows: GroupRow[] = [];
   const settingsByKey = new Map(queue.definition.groups?.map(({ key, ...settings }) => [key, settings]));
   for (const { group, waiting, running, delayedSinceMs, runningMs } of chosen) {
-    let oldestMs = delayedSinceMs === Infinity ? null : Math.max(0, Math.round(contents.timeMs - delayedSinceMs));
+    let oldestMs = delayedSinceMs === Infinity ? null : inspector.ageMs(delayedSinceMs);
     for (let { track } = group; track !== null; track = track.sibling) {
       if (track.count === 0) continue; // it has ended during a read
       const from = { lane: track.lane, position: track.first };
-      const loaded = contents.lanes
-        .all()
-        .find(({ lane }) => lane === from.lane)
-        ?.passed?.get(from.position);
+      const loaded = inspector.passedAt(from);
       const slice = loaded
         ? { messages: [{ item: loaded }] }
         : await browse(queue, { from, until: from.position + 1, countMax: 1 });
       if (slice === null) return null;
-      for (const { item } of slice.messages) oldestMs = Math.max(oldestMs ?? 0, Math.round(contents.waitedMs(item)));
+      for (const { item } of slice.messages) oldestMs = Math.max(oldestMs ?? 0, inspector.ageMs(item.arrivedAtMs));
     }
     const settings = settingsByKey.get(group.key) ?? null;
     pinned.delete(group.key);
@@ -340,7 +333,7 @@ async function listGroups(queue: LocalQueue, question: GroupsQuestion): Promise<
 /** Removes those of the messages that are still ready, and answers when that is stored. */
 async function remove(queue: LocalQueue, ids: readonly string[]): Promise<LeaderAnswers['remove'] | null> {
   const left = new Set(ids);
-  const places = ids.map(placeOf).sort(orderOf(queue));
+  const places = ids.map(placeOf).sort(queue.inspector.order);
   const until = Math.max(...places.map(({ position }) => position)) + 1;
   for (let from = places[0] ?? null; from !== null;) {
     const slice = await browse(queue, { from, until, countMax: SLICE_COUNT_MAX }, (item) => left.delete(idOf(item)));
@@ -381,31 +374,21 @@ async function destroy(queue: LocalQueue | StreamLeader, question: Destroying): 
 
 /** Makes all delayed retries ready, and resolves when that is stored. */
 async function retryDelayed(queue: LocalQueue): Promise<{ readonly count: number } | 'lost'> {
-  const { lanes, requeuer } = queue.contents;
-  let count = 0;
-  const release: BrowseRequest['shouldRemove'] = (item) => {
-    if (requeuer.release(item)) count++;
-    return false;
-  };
-  // The lanes come first, because their delayed messages may be set aside meanwhile.
-  for (const { lane, arrivals } of lanes.all()) {
-    const until = requeuer.delayedBelow(lane);
-    for (
-      let from: Place | null = { lane, position: arrivals.firstPosition };
-      from?.lane === lane && from.position < until;
-    ) {
-      const slice = await browse(queue, { from, until, countMax: SLICE_COUNT_MAX, isLanesOnly: true }, release);
-      if (slice === null) return 'lost';
-      from = slice.next;
-    }
-  }
-  if (queue.isDeleted) return 'lost';
-  count += queue.contents.delayed?.count ?? 0;
-  requeuer.releaseAll();
-  queue.wake();
-  while (queue.contents.delayed?.isReleasing === true) await pause(RETRY_MS);
-  requeuer.onStoredReleased();
-  return (await isStored(queue)) ? { count } : 'lost';
+  const count = await queue.inspector.releaseRetries(
+    async (first, until, each) => {
+      for (let from: Place | null = first; from?.lane === first.lane && from.position < until;) {
+        const slice = await browse(queue, { from, until, countMax: SLICE_COUNT_MAX, isLanesOnly: true }, (item) => {
+          each(item);
+          return false;
+        });
+        if (slice === null) return false;
+        from = slice.next;
+      }
+      return true;
+    },
+    () => pause(RETRY_MS),
+  );
+  return count !== null && (await isStored(queue)) ? { count } : 'lost';
 }
 
 /** Waits until all changes of the queue are stored. Returns false if it has lost its leadership, or takes too long. */
@@ -423,14 +406,10 @@ async function replyOf(queue: LocalQueue, ask: (sink: QueueReplySink) => void): 
   return null;
 }
 
-function orderOf({ contents: { lanes } }: LocalQueue): (a: Place, b: Place) => number {
-  return (a, b) => lanes.rankOf(b.lane) - lanes.rankOf(a.lane) || a.position - b.position;
-}
-
 /** Returns the first of the sorted `places` at or after `from`. @param places null for every place */
 function firstFrom(queue: LocalQueue, places: readonly Place[] | null, from: Place | null): Place | null {
   if (places === null || from === null) return from;
-  const compare = orderOf(queue);
+  const compare = queue.inspector.order;
   return places.find((place) => compare(place, from) >= 0) ?? null;
 }
 
@@ -443,7 +422,7 @@ function browse(
 }
 
 function peeked(
-  { contents }: LocalQueue,
+  { inspector }: LocalQueue,
   { item, message, isRedelivered }: BrowsedMessage,
   { bodyBytesMax, isJoined }: ScanQuestion,
 ): PeekedMessage {
@@ -451,9 +430,7 @@ function peeked(
     id: idOf(item),
     isRedelivered,
     deliveryCount: item.deliveryCount,
-    dueAtMs:
-      item.lane === SCHEDULED_LANE ? deliveryTimeOf(message) : contents.requeuer.isDelayed(item) ? item.dueAtMs : null,
-    isBlocked: isBlocked(contents, item, message),
+    ...inspector.waitOf(item, message),
     isPersistent: item.isPersistent || message.isPersistent,
     arrivedAtMs: item.arrivedAtMs,
     ...peekedContent(isJoined === true ? withPlainBody(message) : message, bodyBytesMax),

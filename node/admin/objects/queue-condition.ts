@@ -4,7 +4,6 @@
  */
 import { isSubscriptionQueue } from '../../../cluster/metadata/subscription-queue.ts';
 import type { QueueCounters } from '../../broker/meters/queue-counters.ts';
-import { oldestStartableMs } from '../../broker/queue/inspection/group-figures.ts';
 import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import type { ConsumerStatus, QueueStatus } from '../../broker/queue/queue.ts';
 import { effectiveSettings, type StreamSettings, streamSettings } from '../../broker/queue/settings/arguments.ts';
@@ -151,8 +150,7 @@ export function standstillMs(
   if (status.requeueLoop !== undefined) return oldestMs;
   const isDeserted = status.consumers === 0 && deliverableOf(status) > 0 && needsConsumers(queue) && !isStore();
   const unservedMs = isDeserted ? oldestMs : heldUpMs(queue, status);
-  const contents = unservedMs > 0 ? ledQueueOf(queue)?.contents : undefined;
-  const startableMs = (contents && oldestStartableMs(contents, messageTimeMs)) ?? Infinity;
+  const startableMs = (unservedMs > 0 ? ledQueueOf(queue)?.inspector.oldestStartableMs(messageTimeMs) : 0) ?? Infinity;
   return Math.max(Math.min(unservedMs, status.oldestReadyMs ?? Infinity, startableMs), longestHeldMs(queue, status));
 }
 

@@ -38,10 +38,7 @@ const CLAIMS_PER_STEP_MAX = 20_000;
 
 type OpeningQueue = LiveQueue &
   Pick<LocalQueue, 'stopLeading'> &
-  Partial<
-    Pick<LocalQueue, 'claim' | 'startServing' | 'boundPlanner' | 'contents' | 'lifetime'> &
-      Pick<StreamLeader, 'onResumed'>
-  >;
+  Partial<Pick<LocalQueue, 'claim' | 'startServing' | 'boundPlanner' | 'lifetime'> & Pick<StreamLeader, 'onResumed'>>;
 
 /** What the metadata says about a node. */
 export type NodeState = 'up' | 'silent' | 'ended';
@@ -291,8 +288,6 @@ export class Leadership implements DeadlineItem {
     const assign = (item: QueuedMessage): void => {
       const claim = claims.get(item.position);
       if (claim === undefined || claim.epoch !== item.epoch) return;
-      this.queue.contents?.groups?.claim(item);
-      item.message = null;
       this.queue.claim?.(claim.holder, item);
     };
     if (positions.isEmpty) this.open();

@@ -88,7 +88,7 @@ export class Leaderships implements LeadershipListener {
     this.retiring.delete(queueId);
     const client = this.context.find(queueId);
     if (queue instanceof LocalQueue && client !== null) {
-      const lanes = queue.contents.lanes.all().map(({ lane, handedOutBelow }) => [lane, handedOutBelow] as const);
+      const lanes = queue.inspector.lanes.map(({ lane, handedOutBelow }) => [lane, handedOutBelow] as const);
       this.firstBounds.set(client, { epoch: client.definition.epoch, lanes });
     }
     if (queue === undefined) done();

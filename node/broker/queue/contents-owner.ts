@@ -25,8 +25,9 @@ export interface ContentsOwner extends Queue, CheckedQueue {
     readonly count: number;
     all(): Iterable<{ readonly items: PositionMap }>;
     holderOf(position: number): HolderId | null;
+    clear(): void;
   };
-  readonly released: { readonly isRequeuing: boolean };
+  readonly released: { readonly isRequeuing: boolean; clear(): void };
   readonly consumerCount: number;
   readonly isDeleted: boolean;
   /** Schedules `flush` for the end of this turn. */

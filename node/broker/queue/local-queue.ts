@@ -2,8 +2,8 @@
  * A classic or quorum queue that this node leads. The two types differ only in their QueueTypeRules.
  *
  * This class handles the calls of clients (Queue) and of the topology (LiveQueue). Contents stores the messages,
- * Dispatcher delivers them, and Unsettled keeps them until they are settled. The queue has no timer and knows no
- * exchanges, permissions or protocols.
+ * Dispatcher delivers them, and Unsettled keeps them until settler.ts takes them back. requests.ts counts, purges and
+ * deletes. The queue has no timer and knows no exchanges, permissions or protocols.
  *
  * A publish only appends the message; `flush` delivers it at the end of the turn. Every call that depends on the
  * number of ready messages delivers first, so clients cannot observe this delay.
@@ -27,15 +27,18 @@ import { type Holder, RETURNS_PER_TURN_MAX, Unsettled } from './consumers/unsett
 import { type GetQueue, Waiters } from './consumers/waiters.ts';
 import { Contents } from './contents/contents.ts';
 import type { Demand } from './contents/disk-traffic.ts';
+import { isKept } from './contents/lists.ts';
 import { Reservations } from './contents/reservations.ts';
 import type { ContentsOwner, LogRequest } from './contents-owner.ts';
 import type { QueueContext } from './context.ts';
 import { ConsumerCapacity } from './delivery/capacity.ts';
 import { CreditQuestions } from './delivery/credit-questions.ts';
 import { Dispatcher } from './delivery/dispatcher.ts';
+import { giveBackAll, release, returnSome, settle } from './delivery/settler.ts';
 import { checkAccounts } from './inspection/accounts.ts';
 import { type TakenStatus, takenStatus } from './inspection/backlog-figures.ts';
 import { type BrowseRequest, Browser } from './inspection/browser.ts';
+import { QueueInspector } from './inspection/inspector.ts';
 import { consumersOf, type QueueParts, statusOf } from './inspection/queue-status.ts';
 import { carryTransient } from './lifecycle/conversion.ts';
 import { Lifetime, type LifetimeQueue } from './lifecycle/lifetime.ts';
@@ -56,11 +59,11 @@ import {
   type ReleaseCause,
   type RemoveConditions,
   type RoomRequest,
-  SettleOutcome,
+  type SettleOutcome,
   type SubscribeRequest,
 } from './queue.ts';
+import { askAgain, barrier, counts, followsUncommitted, isGone, mustWait, purge, remove } from './requests.ts';
 import { ReleasedMessages } from './requeue/released-messages.ts';
-import { isRejectRetried } from './requeue/retry-rules.ts';
 import { type EffectivePolicy, effectiveSettings, type QueueSettings } from './settings/arguments.ts';
 import { canRefusePublishes } from './settings/can-refuse.ts';
 import type { QueueTypeRules } from './settings/type-rules.ts';
@@ -96,14 +99,14 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
    *   serving   the usual state, and the first one of a queue without a roster
    *   retired   the queue becomes replicated, and `successor` replaces this object. This state is final
    */
-  private state: 'opening' | 'serving' | 'retired' = 'serving';
+  state: 'opening' | 'serving' | 'retired' = 'serving';
   /** True while `waiters` has requests from `askAfterLetters`. */
-  private hasLetterQuestions = false;
+  hasLetterQuestions = false;
   private readonly timers: QueueTimers;
   readonly waiters: Waiters;
   readonly released = new ReleasedMessages();
   private readonly capacity = new ConsumerCapacity();
-  private readonly context: QueueContext;
+  readonly context: QueueContext;
   private readonly typeRules: QueueTypeRules;
   readonly dispatcher: Dispatcher;
   /** Created when an operator first looks at the messages. */
@@ -134,6 +137,10 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
 
   get readyCount(): number {
     return this.contents.lanes.count;
+  }
+
+  get readyBytes(): number {
+    return this.contents.lanes.bytes;
   }
 
   get delayedCount(): number {
@@ -191,20 +198,10 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     if (this.isDeleted) return;
     this.isDeleted = true;
     this.lifetime.endPostponement();
-    this.contents.meters.onDrop(
-      this,
-      this.lifetime.dropName,
-      this.contents.waitingCount + this.unsettled.count + this.contents.pendingDeadLetters.heldCount,
-    );
-    this.contents.meters.onQueueEnd(this);
-    this.timers.stop();
-    this.browser?.end();
-    this.dispatcher.large?.forget();
-    this.dispatcher.shareWait?.leave();
+    this.contents.meters.onDrop(this, this.lifetime.dropName, this.contents.total(isKept));
+    this.stopWork();
     this.waiters.endAll('gone');
     this.contents.remove();
-    this.unsettled.clear();
-    this.released.clear();
     for (const consumer of [...this.scheduler.all()]) {
       this.scheduler.remove(consumer.request.holder);
       consumer.sink.onCancelled(consumer.request.holder, 'queue-deleted');
@@ -240,6 +237,8 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
   claim(holder: HolderId, item: QueuedMessage): void {
     queueInvariant(this, this.isOpening, 'claims precede the first delivery (rule derived-slots)');
     const held = this.unsettled.holder(holder) ?? this.unsettled.open(holder, null, 0);
+    this.contents.groups?.claim(item);
+    item.message = null;
     this.contents.claim(item);
     this.dispatcher.hold(held, item, held.consumer?.request.isAutoAck === true);
     if (held.consumer !== null) this.scheduler.onClaim(held.consumer);
@@ -268,8 +267,8 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
       this.stopLeading();
       done();
     };
-    if (this.released.isRequeuing) this.returnSome(Number.POSITIVE_INFINITY);
-    carryTransient(this.contents, this.unsettled, carry, end);
+    if (this.released.isRequeuing) returnSome(this, Number.POSITIVE_INFINITY);
+    carryTransient(this.contents, carry, end);
   }
 
   /** Ends this node's leadership. Clients are not informed: their nodes switch to the next leader. */
@@ -277,15 +276,17 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     this.lifetime.endPostponement();
     if (this.isDeleted) return;
     this.isDeleted = true;
+    this.stopWork();
+    this.waiters.stopLeading();
+    this.contents.stopLeading();
+  }
+
+  private stopWork(): void {
     this.contents.meters.onQueueEnd(this);
     this.timers.stop();
     this.browser?.end();
     this.dispatcher.large?.forget();
     this.dispatcher.shareWait?.leave();
-    this.waiters.stopLeading();
-    this.contents.stopLeading();
-    this.unsettled.clear();
-    this.released.clear();
   }
 
   // Publishing and consuming
@@ -304,16 +305,16 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
   }
 
   reserve(request: RoomRequest, sink: QueueReplySink, token: number): void {
-    if (this.isGone(sink, token)) return;
+    if (isGone(this, sink, token)) return;
     const { eviction } = this.contents;
     eviction.reservations ??= new Reservations(eviction, this, this.context);
     eviction.reservations.add(request, sink, token);
   }
 
   subscribe(request: SubscribeRequest, consumer: ConsumerSink, sink: QueueReplySink, token: number): void {
-    if (this.isGone(sink, token)) return;
+    if (isGone(this, sink, token)) return;
     const again = (): void => this.subscribe(request, consumer, sink, token);
-    if (this.lifetime.isEnding && this.askAgain(sink, token, again, request.holder)) return;
+    if (this.lifetime.isEnding && askAgain(this, sink, token, again, request.holder)) return;
     if (!this.scheduler.canSubscribe(request.isExclusive)) {
       const refusal = new Refusal(
         'access-refused',
@@ -334,11 +335,11 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
   }
 
   cancel(holder: HolderId, sink: QueueReplySink, token: number): void {
-    if (this.isGone(sink, token)) return;
+    if (isGone(this, sink, token)) return;
     // The consumer of a classic queue gets such messages soon, even if a mirror is away (rule lone-progress).
     const expectsMore = this.contents.intake.canReleaseUncommitted && this.scheduler.get(holder)?.isFree === true;
-    const mustWait = this.mustWait || (expectsMore && this.followsUncommitted);
-    if (mustWait && this.askAgain(sink, token, () => this.cancel(holder, sink, token), holder)) return;
+    const isEarly = mustWait(this) || (expectsMore && followsUncommitted(this));
+    if (isEarly && askAgain(this, sink, token, () => this.cancel(holder, sink, token), holder)) return;
     this.dispatcher.dispatchAndExpire(); // messages published before the cancel are delivered first
     const consumer = this.scheduler.remove(holder);
     if (consumer !== null) {
@@ -368,10 +369,10 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
   }
 
   get(holder: HolderId, isAutoAck: boolean, sink: QueueReplySink, token: number): void {
-    if (this.isGone(sink, token)) return;
+    if (isGone(this, sink, token)) return;
     // Even a slow commit is awaited, if the answer would otherwise be `empty`.
-    const mustWait = this.mustWait || (this.readyCount === 0 && this.followsUncommitted);
-    if (mustWait && this.askAgain(sink, token, () => this.get(holder, isAutoAck, sink, token), holder)) return;
+    const isEarly = mustWait(this) || (this.readyCount === 0 && followsUncommitted(this));
+    if (isEarly && askAgain(this, sink, token, () => this.get(holder, isAutoAck, sink, token), holder)) return;
     this.touch();
     if (this.waiters.hasGets || !this.tryGet(holder, isAutoAck, sink, token)) {
       this.waiters.addGet(holder, isAutoAck, sink, token);
@@ -394,41 +395,8 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
 
   settle(holder: HolderId, epoch: number, position: number, outcome: SettleOutcome, change?: Modification): void {
     const held = this.unsettled.holder(holder);
-    if (held === null) {
-      this.successor?.settle(holder, epoch, position, outcome, change);
-      return;
-    }
-    const item = this.unsettled.take(held, epoch, position);
-    if (item === null) return;
-    if (!this.isDirty) this.wake();
-    const consumer = held.consumer;
-    if (consumer !== null) {
-      if (outcome === SettleOutcome.accept) consumer.onAccepted(this.contents.timeMs);
-      this.dispatcher.shareWait?.resume(consumer);
-      if (!consumer.isFree) this.scheduler.update(consumer);
-    } else if (held.sink !== null && held.items.size === 0) {
-      this.unsettled.close(held); // its subscription has ended
-    }
-    if (held.autoAckCount > 0) held.autoAckCount--;
-    else if (outcome === SettleOutcome.accept) this.counters.ack++;
-    this.contents.deduplication?.forgetAck(position);
-    if (outcome !== SettleOutcome.accept) this.counters.returned++;
-    if (outcome === SettleOutcome.accept) {
-      if (held.isMover) this.contents.finishMoved(item);
-      else this.contents.finish(item);
-    } else if (outcome === SettleOutcome.reject) {
-      if (!isRejectRetried(this.settings, change)) this.counters.returnedDead++;
-      this.contents.requeuer.reject(item, consumer?.request ?? null, change);
-    } else {
-      const cause = outcome === SettleOutcome.requeue ? 'requeued' : 'restored';
-      const isLost = outcome === SettleOutcome.lost;
-      // A lost delivery may now reach a consumer out of order (rule paused-subscription). An operator's get marks too.
-      if (isLost ? this.unsettled.isOvertaken(held, position) : held.sink === null) item.isRedelivered = true;
-      if (isLost || outcome === SettleOutcome.unsent) this.contents.lanes.requeue(item);
-      else this.contents.requeuer.giveBack(item, consumer?.request ?? null, cause, change);
-      if (!item.isRedelivered) this.counters.returnedUnmarked++;
-      this.contents.eviction.limitReturned();
-    }
+    if (held === null) this.successor?.settle(holder, epoch, position, outcome, change);
+    else settle(this, held, epoch, position, outcome, change);
   }
 
   announceAck(holder: HolderId, epoch: number, position: number): void {
@@ -442,35 +410,12 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     const consumer = this.scheduler.remove(holder);
     this.waiters.dropGets(holder);
     const held = this.unsettled.holder(holder);
-    if (held !== null) {
-      held.consumer = null;
-      const counted = this.dispatcher.countedReturnsOf(held, cause);
-      this.released.add(this.unsettled.end(held), consumer?.request ?? null, cause, counted);
-      this.returnSome(RETURNS_PER_TURN_MAX);
-    }
+    if (held !== null) release(this, held, consumer?.request ?? null, cause);
     if (consumer !== null) this.afterConsumer(consumer);
   }
 
-  /** Requeues up to `countMax` messages of released holders at their original positions. */
-  private returnSome(countMax: number): void {
-    const isAll = this.released.step(countMax, (item, by, cause) => {
-      this.unsettled.exit(item);
-      this.counters.returned++;
-      this.contents.deduplication?.forgetAck(item.position);
-      this.contents.requeuer.giveBack(item, by, cause);
-    });
-    if (isAll) this.contents.eviction.limitReturned();
-    this.wake();
-  }
-
-  /** Requeues all messages of a holder. This takes several turns if there are many. */
   giveBackAll(held: Holder): void {
-    const counted = this.dispatcher.countedReturnsOf(held, 'revoked');
-    this.released.add(this.unsettled.takeAll(held), held.consumer?.request ?? null, 'revoked', counted);
-    this.returnSome(RETURNS_PER_TURN_MAX);
-    if (held.consumer === null) return;
-    this.dispatcher.shareWait?.resume(held.consumer);
-    this.scheduler.update(held.consumer);
+    giveBackAll(this, held);
   }
 
   // Turn and time
@@ -486,7 +431,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     if (this.isDeleted || this.isOpening) return;
     const { contents } = this;
     contents.timeMs = this.context.messageTime.nowMs();
-    if (this.released.isRequeuing) this.returnSome(RETURNS_PER_TURN_MAX);
+    if (this.released.isRequeuing) returnSome(this, RETURNS_PER_TURN_MAX);
     contents.reportShare();
     if (contents.delayed?.advance(contents.timeMs) === true) this.wake();
     if (contents.schedule !== null) this.wakeIn(contents.schedule.advance());
@@ -555,104 +500,20 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
 
   // Requests
 
-  /**
-   * True if a request must wait: during a deletion, and while earlier publishes are uncommitted, because the answer
-   * must include them. It does not wait for slow commits, because this node may be cut off from the replicas.
-   */
-  private get mustWait(): boolean {
-    return this.lifetime.isEnding || (this.contents.intake.isCommitting && !this.waiters.isAnswering);
-  }
-
-  /** True if a request that has not waited yet follows messages that need their commit, however slow that is. */
-  private get followsUncommitted(): boolean {
-    return !this.contents.intake.isAllReady && !this.waiters.isAnswering;
-  }
-
-  /**
-   * Repeats a request when the commit or the deletion has ended. Always returns true, so that a caller can write
-   * `mustWait && askAgain(...)`, which creates the closure only if the request must wait.
-   */
-  private askAgain(sink: QueueReplySink, token: number, ask: () => void, holder: HolderId | null = null): true {
-    const nowMs = this.context.clock.monotonicMs();
-    if (this.lifetime.isEnding) this.waiters.addAtEnd(sink, { ask, holder }, nowMs);
-    else this.waiters.addQuestion(this.contents.log, sink, token, { ask, holder }, nowMs);
-    return true;
-  }
-
-  private get awaitsLetters(): boolean {
-    return this.contents.eviction.isFindingLetters && !this.waiters.isAnswering;
-  }
-
-  /** Like `askAgain`, for a request whose count must leave out the recovered dead letters. */
-  private askAfterLetters(sink: QueueReplySink, ask: () => void): true {
-    this.waiters.addAtEnd(sink, { ask, holder: null }, this.context.clock.monotonicMs());
-    this.hasLetterQuestions = true;
-    this.contents.lanes.allowFirstRead();
-    this.wake();
-    return true;
-  }
-
   counts(sink: QueueReplySink, token: number): void {
-    if (this.isGone(sink, token)) return;
-    if (this.awaitsLetters && this.askAfterLetters(sink, () => this.counts(sink, token))) return;
-    if (this.mustWait && this.askAgain(sink, token, () => this.counts(sink, token))) return;
-    this.dispatcher.dispatchAndExpire();
-    const deadLetters = this.contents.pendingDeadLetters.waitingCount;
-    const counts = {
-      ready: this.readyCount,
-      unsettled: this.unsettledCount,
-      consumers: this.consumerCount,
-      ...(deadLetters > 0 && { deadLetters }),
-    };
-    sink.onQueueReply(this, token, { type: 'counts', counts });
+    counts(this, sink, token);
   }
 
   purge(sink: QueueReplySink, token: number, check?: LossCheck): void {
-    if (this.isGone(sink, token)) return;
-    const mustWait = this.mustWait || this.followsUncommitted; // the answer needs a commit in any case
-    if (mustWait && this.askAgain(sink, token, () => this.purge(sink, token, check))) return;
-    if (this.released.isRequeuing) this.returnSome(Number.POSITIVE_INFINITY);
-    this.dispatcher.dispatchAndExpire();
-    const { waitingCount, stranded } = this.contents.pendingDeadLetters;
-    const unseenCount = stranded.count;
-    const refusal = check?.(this.contents.waitingCount + waitingCount + unseenCount) ?? null;
-    if (refusal === null) this.answerPurge(this.contents.purge() - unseenCount, sink, token);
-    else sink.onQueueReply(this, token, { type: 'refused', refusal });
-  }
-
-  /**
-   * Answers after the commit of the last settle, also if nothing was removed: an earlier purge may still be on its way,
-   * or another node may lead the queue. A deletion that overtakes the commit makes the purge just as final.
-   */
-  private answerPurge(count: number, sink: QueueReplySink, token: number): void {
-    if (this.contents.isPurging && this.askAgain(sink, token, () => this.answerPurge(count, sink, token))) return;
-    const onQueueReply: QueueReplySink['onQueueReply'] = (_queue, _token, reply) => {
-      const isFinal = reply.type === 'stored' || reply.type === 'gone';
-      sink.onQueueReply(this, token, isFinal ? { type: 'purged', count } : reply);
-    };
-    this.barrier({ onQueueReply }, token);
+    purge(this, sink, token, check);
   }
 
   remove(conditions: RemoveConditions, sink: QueueReplySink, token: number): void {
-    if (this.isGone(sink, token)) return;
-    if (this.awaitsLetters && this.askAfterLetters(sink, () => this.remove(conditions, sink, token))) return;
-    if (this.mustWait && this.askAgain(sink, token, () => this.remove(conditions, sink, token))) return;
-    if (this.released.isRequeuing) this.returnSome(Number.POSITIVE_INFINITY);
-    this.dispatcher.dispatchAndExpire();
-    const { contents } = this;
-    this.lifetime.remove(
-      conditions,
-      sink,
-      token,
-      () => contents.waitingCount + (contents.readyAfterCommit?.count ?? 0),
-    );
+    remove(this, conditions, sink, token);
   }
 
   barrier(sink: QueueReplySink, token: number): void {
-    if (this.isGone(sink, token)) return;
-    const { isDurable, replication } = this.definition;
-    if (isDurable || replication !== null) this.waiters.addBarrier(this.contents.log, sink, token);
-    else sink.onQueueReply(this, token, { type: 'stored' });
+    barrier(this, sink, token);
   }
 
   /** Reads a slice of the ready messages, or of the log. This does not count as use of the queue for x-expires. */
@@ -663,6 +524,11 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     }
     this.browser ??= new Browser(this.contents, this);
     this.browser.add(request);
+  }
+
+  /** The only way to the contents for code outside this folder. It has no state, so the queue does not keep it. */
+  get inspector(): QueueInspector {
+    return new QueueInspector(this);
   }
 
   heldMs({ deliveredAtMs }: QueuedMessage): number {
@@ -687,11 +553,5 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     this.dispatcher.shareWait?.stopped.delete(consumer);
     this.touch();
     if (this.definition.isAutoDelete && this.scheduler.count === 0) this.lifetime.endUnused();
-  }
-
-  private isGone(sink: QueueReplySink, token: number): boolean {
-    if (this.state === 'retired') sink.onQueueReply(this, token, { type: 'moved' });
-    else if (this.isDeleted) sink.onQueueReply(this, token, { type: 'gone' });
-    return this.state === 'retired' || this.isDeleted;
   }
 }

@@ -118,7 +118,7 @@ export function ledQueueOf(queue: LiveQueue | null): LocalQueue | null {
 
 function hasRoom(queue: LocalQueue, envelope: Message): boolean {
   const bytesMax = queueBytesMaxOf(envelope);
-  const bodyBytes = queue.contents.lanes.totals.bytes + queue.unsettled.bytes;
+  const bodyBytes = queue.readyBytes + queue.unsettled.bytes;
   return bytesMax === 0 || bodyBytes + (queue.readyCount + queue.unsettledCount) * ENVELOPE_BYTES < bytesMax;
 }
 

@@ -46,7 +46,7 @@ export async function ledPage({ topology }: Broker, { queueId, from, removedIds 
   const slice = await new Promise<Slice | null>((done) =>
     queue.browse({
       from: { lane: 0, position: from },
-      until: queue.contents.nextPosition,
+      until: queue.inspector.nextPosition,
       countMax: PAGE_COUNT_MAX,
       shouldRemove: (_item, message) => removed.size > 0 && removed.has(idOf(labelOf(message))),
       done,

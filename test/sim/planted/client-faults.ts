@@ -301,7 +301,7 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a queue that is being deleted accepts no consumer',
     file: 'node/broker/queue/local-queue.ts',
-    from: 'this.lifetime.isEnding && this.askAgain(sink, token, again, request.holder)',
+    from: 'this.lifetime.isEnding && askAgain(this, sink, token, again, request.holder)',
     to: 'false',
     by: { lives: 'cancels' },
   },

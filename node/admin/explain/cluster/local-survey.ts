@@ -101,7 +101,7 @@ function isQuiet(queue: LiveQueue, running: ReadonlySet<string>): boolean {
   const { type, replication } = queue.definition;
   const { deadLettersLost, droppedAtLimit, droppedRejected } = queue.counters;
   if (type === 'stream' || lengthOf(queue) + deadLettersLost + droppedAtLimit + droppedRejected > 0) return false;
-  if (ledQueueOf(queue)?.contents.pendingDeadLetters.hasHeld === true) return false;
+  if (ledQueueOf(queue)?.inspector.hasHeldLetters === true) return false;
   // A quorum queue does not count a requeued message until its new position is committed.
   if (queue.counters.redeliver > 0 && queue.status().requeueLoop !== undefined) return false;
   return (

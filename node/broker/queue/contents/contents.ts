@@ -1,5 +1,5 @@
 /**
- * The messages of a queue that this node leads, and the places where they wait: lanes, `Delayed`, `Schedule` and `InTransit`. This
+ * The messages of a queue that this node leads, and the lists in which they wait (lists.ts). This
  * class connects the parts, and removes messages. Its other duties have their own classes:
  *
  *   Intake        publishes
@@ -33,6 +33,7 @@ import { PublishOutcome } from '../queue.ts';
 import { QueueShare } from '../queue-share.ts';
 import { Delayed } from '../requeue/delayed.ts';
 import { WATCHED_COUNT } from '../requeue/loop-detector.ts';
+import type { PendingCopies } from '../requeue/pending-copies.ts';
 import { Requeuer, type RequeuerOwner } from '../requeue/requeuer.ts';
 import { Schedule } from '../schedule/schedule.ts';
 import { type EffectivePolicy, effectiveSettings, type QueueSettings } from '../settings/arguments.ts';
@@ -43,6 +44,7 @@ import { Copies } from './copies.ts';
 import { DiskTraffic } from './disk-traffic.ts';
 import { Eviction } from './eviction.ts';
 import { Intake, PersistentSum } from './intake.ts';
+import { type Question, ROWS } from './lists.ts';
 
 /** Maximum number of purged messages that are settled in one turn. */
 const PURGED_PER_TURN_MAX = 16_384;
@@ -76,7 +78,7 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
   /** `MessageTime` of this turn; the queue sets it. */
   timeMs = 0;
 
-  private readonly queue: ContentsOwner;
+  readonly queue: ContentsOwner;
   private readonly context: QueueContext;
   /** Messages that wait for their commit. Null if messages are ready immediately. */
   readonly readyAfterCommit: ReadyAfterCommit | null;
@@ -137,6 +139,15 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
     const otherBytes =
       (this.groups?.memoryBytes ?? 0) + (this.deduplication?.memoryBytes ?? 0) + (this.schedule?.indexBytes ?? 0);
     this.share.set(count * ENTRY_BYTES + this.pendingDeadLetters.memoryBytes + otherBytes);
+  }
+
+  /** Counts the messages in some lists. Cold path. */
+  total(question: Question): number {
+    return ROWS.reduce((sum, row) => sum + (question(row) ? row.count(this) : 0), 0);
+  }
+
+  inMemory(question: Question): QueuedMessage[] {
+    return ROWS.filter(question).flatMap((row) => [...row.inMemory(this)]);
   }
 
   /** The number of messages that wait for a consumer or for their due time. Length limits apply to them. */
@@ -312,13 +323,14 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
     else this.pendingDeadLetters.onContent();
   }
 
-  outsideLanes(): QueuedMessage[] {
-    const copying = [...this.inTransit.values()].filter((item) => this.knownCopies?.pending.has(item) === true);
-    return [...copying, ...(this.delayed?.values() ?? []), ...(this.readyAfterCommit?.values() ?? [])];
+  get pendingCopies(): PendingCopies | null {
+    return this.knownCopies?.pending ?? null;
   }
 
-  /** Forgets the dead letters and the messages that wait for their copy, without settling them. */
-  forgetInTransit(): void {
+  /** Forgets the messages of holders, the dead letters and the pending copies, without settling them. */
+  forgetUnsettled(): void {
+    this.queue.unsettled.clear();
+    this.queue.released.clear();
     this.inTransit.takeAll();
     this.pendingDeadLetters.clear();
     this.knownCopies = null;
@@ -407,7 +419,7 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
     this.deduplication?.end(null);
     this.readyAfterCommit?.clear();
     this.flow.resumeAll(this.queue);
-    this.forgetInTransit();
+    this.forgetUnsettled();
     this.lanes.clear();
     this.pager.stop();
     this.share.set(0);

@@ -11,7 +11,6 @@
  */
 
 import { LazyMap } from '../../../../proto/base/collections/lazy-map.ts';
-import { invariant } from '../../../../proto/base/invariant.ts';
 import { MESSAGE_OVERHEAD_BYTES } from '../../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
 import type { QueueLog } from '../../../../storage/messages/message-store.ts';
@@ -369,14 +368,6 @@ export class PendingDeadLetters implements DeadLetterSink, LetterSender {
     this.owner.traffic.onSkipped();
     this.begin({ item, reason, isRecovered: false, state: null }, hold === NO_ROOM ? null : hold);
     this.queue.wake();
-  }
-
-  /** Checks the sums, in tests. */
-  recount(): void {
-    invariant(
-      this.waitingCount + this.stranded.count <= this.owner.inTransit.count,
-      'a dead letter stays in its queue',
-    );
   }
 
   /**

@@ -45,8 +45,8 @@ export interface DeduplicatedContents {
   readonly share: QueueShare;
   readonly meters: QueueTypeMeters;
   readonly boundPlanner: BoundPlanner | null;
-  /** Returns the messages that are neither in a lane nor with a consumer, except dead letters. */
-  outsideLanes(): QueuedMessage[];
+  /** Returns the messages of some lists (contents/lists.ts). */
+  inMemory(question: (row: { readonly holdsKey: boolean | 'in-lane' }) => boolean): QueuedMessage[];
   readonly intake: { publish(message: Message, sink: PublishSink, token: number): PublishOutcome };
 }
 
@@ -244,8 +244,7 @@ export class Deduplication implements LogBarrier, DeadlineItem {
     // Messages on their way back from a holder cannot be listed. Their return wakes the queue.
     if (!contents.settings.isDeduplicated || queue.released.isRequeuing) return;
     if (!this.hasWaiting && contents.lanes.firstReadAtMs > this.context.clock.monotonicMs()) return;
-    const others = contents.outsideLanes();
-    for (const { items } of queue.unsettled.all()) for (const item of items.values()) others.push(item);
+    const others = contents.inMemory(({ holdsKey }) => holdsKey === true);
     this.keys = new HeldKeys(queue, this.key, this.hasRoom, contents.lanes.all(), others);
   }
 

@@ -12,6 +12,7 @@
  */
 import { type CheckedQueue, invariant, isChecking, queueInvariant } from '../../../../proto/base/invariant.ts';
 import { type QueuedMessage, StoreState } from '../../../../proto/entry/queued-message.ts';
+import { isKept, isUnacknowledged, isWaiting, ROWS } from '../contents/lists.ts';
 import type { LaneTotals } from '../lanes/lane-totals.ts';
 import type { PagedList } from '../pager/paged-list.ts';
 import { Sums } from '../pager/sums.ts';
@@ -76,6 +77,14 @@ class Tally implements LaneTotals {
 
 function recount({ contents, unsettled, scheduler }: AccountedQueue, count: number): void {
   const { lanes, delayed: aside, schedule, inTransit, readyAfterCommit } = contents;
+  const { eviction, queue } = contents;
+  const usedCount = contents.total(eviction.countsLetters ? (row) => row.countsForLength !== false : isWaiting);
+  const isSame = count === contents.total(isKept) && queue.unsettledCount === contents.total(isUnacknowledged);
+  invariant(isSame && usedCount === eviction.usedCount, 'the sums of the hot path agree with the table of lists');
+  invariant(
+    ROWS.every((row) => row.count(contents) >= 0),
+    'the lists are disjoint',
+  );
   const { onDisk } = inTransit;
   const onDiskCount = lanes.all().reduce((sum, lane) => sum + lane.onDisk.count, onDisk.count);
   if (count - onDiskCount + scheduler.count > RECOUNTED_MAX) return;
@@ -136,6 +145,5 @@ function recount({ contents, unsettled, scheduler }: AccountedQueue, count: numb
   invariant(persistentCount === contents.persistent.count, 'the number of persistent messages is exact');
   invariant(persistentBytes === contents.persistent.bytes, 'the size of the persistent messages is exact');
   scheduler.recount();
-  contents.pendingDeadLetters.recount();
   contents.groups?.recount();
 }

@@ -4,6 +4,7 @@ import type { Message } from '../../../../proto/entry/message.ts';
 import type { Scheduler } from '../consumers/scheduler.ts';
 import type { Unsettled } from '../consumers/unsettled.ts';
 import type { Contents } from '../contents/contents.ts';
+import { isUnacknowledged } from '../contents/lists.ts';
 import type { Dispatcher } from '../delivery/dispatcher.ts';
 import type { ConsumerStatus, QueueStatus, WorkStatus } from '../queue.ts';
 import { groupStatus } from './group-figures.ts';
@@ -44,8 +45,8 @@ export function statusOf(queue: QueueParts, nowMs: number, messageTimeMs: number
   const deadLettersWaitFor = flow?.waitsFor;
   const work = workOf(queue, messageTimeMs, wallMs);
   return {
-    ready: contents.waitingCount - (work?.delayed ?? 0),
-    unsettled: unsettled.count + contents.inTransit.count - stranded.count,
+    ready: contents.total((row) => row.shownAs === 'ready'),
+    unsettled: contents.total(isUnacknowledged),
     readyBytes: contents.waitingBytes - (work?.delayedBytes ?? 0),
     unsettledBytes: unsettled.bytes + contents.inTransit.bytes - stranded.bytes,
     persistent: contents.persistent.count,
@@ -88,7 +89,7 @@ function workOf(
   const lastMs = Math.max(span === null ? 0 : span.lastMs + toUnixMs, schedule?.latestMs ?? 0);
   return {
     ...NO_WORK,
-    delayed: contents.waitingCount - contents.lanes.count,
+    delayed: contents.total(({ shownAs }) => shownAs === 'retry' || shownAs === 'scheduled'),
     delayedBytes: contents.waitingBytes - contents.lanes.bytes,
     nextDelayedAtMs: firstMs === Infinity ? null : firstMs,
     lastDelayedAtMs: firstMs === Infinity ? null : lastMs,

@@ -9,8 +9,8 @@ import type { Carry } from '../../../../cluster/replicas/copies/leaderships.ts';
 import { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
 import type { QueueLog } from '../../../../storage/messages/message-store.ts';
 import { byPosition } from '../collections/ordered-ring.ts';
-import type { Unsettled } from '../consumers/unsettled.ts';
 import type { Contents } from '../contents/contents.ts';
+import { isKept } from '../contents/lists.ts';
 import type { ReadyLane } from '../lanes/ready-lane.ts';
 import { PublishOutcome } from '../queue.ts';
 
@@ -22,23 +22,17 @@ const SLICE_BYTES_MAX = 1024 * 1024;
  * Passes on the transient messages, and forgets the holders of all messages. The queue must not deliver any more.
  * @param done called when all messages are on disk
  */
-export function carryTransient(contents: Contents, unsettled: Unsettled, carry: Carry, done: () => void): void {
+export function carryTransient(contents: Contents, carry: Carry, done: () => void): void {
   contents.deduplication?.end(PublishOutcome.moved);
-  const { log, delayed: aside, inTransit, nextPosition: end } = contents;
+  const { log, nextPosition: end } = contents;
   const lanes = contents.lanes.all();
-  const held = [...unsettled.all()].flatMap(({ items }) => [...items.values()]);
   // Copied now, because a message that is being paged out loses its content.
-  const inMemory = [
-    ...lanes.flatMap((lane) => lane.list(0, Infinity)),
-    ...held,
-    ...(aside?.values() ?? []),
-    ...inTransit.values(),
-  ]
+  const inMemory = contents
+    .inMemory(isKept)
     .filter(({ message, isPersistent }) => message !== null && !isPersistent)
     .sort(byPosition)
     .map(copyOf);
-  unsettled.clear();
-  contents.forgetInTransit();
+  contents.forgetUnsettled();
   const carryFrom = (from: number): void => {
     const paged = lanes.filter(({ lane }) => log.hasPaged?.(lane) !== false);
     const slice = new Map<number, QueuedMessage>(); // some messages are both in memory and on disk

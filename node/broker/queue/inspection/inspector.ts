@@ -1,0 +1,140 @@
+/**
+ * What code outside this folder may know and do about the messages of a queue: operators' reads, backups, tasks and
+ * retained messages. It hides the lanes and the lists. It has no state. Cold path.
+ */
+import type { Message } from '../../../../proto/entry/message.ts';
+import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
+import type { QueueLog } from '../../../../storage/messages/message-store.ts';
+import type { BackupWatch, WatchBudget } from '../contents/backup-watches.ts';
+import type { Contents } from '../contents/contents.ts';
+import { isKept, isUnacknowledged, isWaiting } from '../contents/lists.ts';
+import type { LogRequest, LogSlice } from '../contents-owner.ts';
+import type { GroupKey } from '../groups/group-key.ts';
+import { SCHEDULED_LANE } from '../lanes/ready-lanes.ts';
+import { deliveryTimeOf } from '../schedule/delivery-time.ts';
+import type { Place } from './browser.ts';
+import { isBlocked, oldestStartableMs } from './group-figures.ts';
+
+export class QueueInspector {
+  private readonly contents: Contents;
+
+  constructor({ contents }: { readonly contents: Contents }) {
+    this.contents = contents;
+  }
+
+  get log(): QueueLog {
+    return this.contents.log;
+  }
+
+  get nextPosition(): number {
+    return this.contents.nextPosition;
+  }
+
+  /** See `Intake.readyEnd`. */
+  get readyEnd(): number {
+    return this.contents.intake.readyEnd;
+  }
+
+  get waitingCount(): number {
+    return this.contents.total(isWaiting);
+  }
+
+  /** The most memory that the bodies of the waiting messages can take. */
+  get windowBytes(): number {
+    return Math.min(this.contents.waitingBytes, this.contents.pager.window.bytesMax);
+  }
+
+  get hasHeldLetters(): boolean {
+    return this.contents.pendingDeadLetters.hasHeld;
+  }
+
+  get groupKey(): GroupKey | null {
+    return this.contents.groups?.table.key ?? null;
+  }
+
+  /** Highest priority first. */
+  get lanes(): readonly { readonly lane: number; readonly handedOutBelow: number }[] {
+    return this.contents.lanes.all();
+  }
+
+  /** Compares places in the order of delivery. */
+  get order(): (a: Place, b: Place) => number {
+    const { lanes } = this.contents;
+    return (a, b) => lanes.rankOf(b.lane) - lanes.rankOf(a.lane) || a.position - b.position;
+  }
+
+  /** Says what a message waits for. */
+  waitOf(item: QueuedMessage, message: Message) {
+    const { contents } = this;
+    const retryAtMs = contents.requeuer.isDelayed(item) ? item.dueAtMs : null;
+    const dueAtMs = item.lane === SCHEDULED_LANE ? deliveryTimeOf(message) : retryAtMs;
+    return { dueAtMs, isBlocked: isBlocked(contents, item, message) };
+  }
+
+  /** Returns a message that its group has passed, if it is in memory. */
+  passedAt({ lane, position }: Place): QueuedMessage | null {
+    return this.contents.lanes.laneOf(lane).passed?.get(position) ?? null;
+  }
+
+  /** Returns the time since an arrival, as of the queue's last turn. */
+  ageMs(arrivedAtMs: number): number {
+    return Math.max(0, Math.round(this.contents.timeMs - arrivedAtMs));
+  }
+
+  oldestStartableMs(messageTimeMs: number): number | null {
+    return oldestStartableMs(this.contents, messageTimeMs);
+  }
+
+  /** Reads a slice of a lane's log. Resolves with null if the queue was deleted or has another leader. */
+  readLog(index: number, range: LogRequest['range']): Promise<LogSlice | null> {
+    const lane = this.contents.lanes.all().find(({ lane }) => lane === index);
+    if (lane === undefined) return Promise.resolve({ items: [], next: range.until });
+    return new Promise((done) => this.contents.queue.browse({ lane, range, done }));
+  }
+
+  /**
+   * Makes all retries ready. The lanes come first, because their retries may be set aside meanwhile.
+   * @param visit browses a range of a lane, and returns false if the queue has lost its leader
+   * @returns their number, or null after such a loss
+   */
+  async releaseRetries(
+    visit: (from: Place, until: number, each: (item: QueuedMessage) => void) => Promise<boolean>,
+    pause: () => Promise<void>,
+  ): Promise<number | null> {
+    const { contents } = this;
+    const { requeuer } = contents;
+    let count = 0;
+    for (const { lane, arrivals } of contents.lanes.all()) {
+      const from = { lane, position: arrivals.firstPosition };
+      if (!(await visit(from, requeuer.delayedBelow(lane), (item) => requeuer.release(item) && count++))) return null;
+    }
+    if (contents.queue.isDeleted) return null;
+    count += contents.total((row) => row.shownAs === 'retry');
+    requeuer.releaseAll();
+    contents.queue.wake();
+    while (contents.delayed?.isReleasing === true) await pause();
+    requeuer.onStoredReleased();
+    return count;
+  }
+
+  // Backups
+
+  watchForBackup(budget: WatchBudget, from: number): BackupWatch {
+    return this.contents.watchForBackup(budget, from);
+  }
+
+  /** The count leaves out stranded letters. */
+  get backupCounts(): { readonly count: number; readonly transientCount: number } {
+    const { contents } = this;
+    const count = contents.total((row) => isWaiting(row) || isUnacknowledged(row));
+    return { count, transientCount: contents.total(isKept) - contents.persistent.count };
+  }
+
+  knowsPublisher(id: number): boolean {
+    return this.contents.intake.duplicates.knows(id, 1);
+  }
+
+  leadsNowhere(item: QueuedMessage): boolean {
+    return this.contents.pendingDeadLetters.leadsNowhere(item);
+  }
+}
