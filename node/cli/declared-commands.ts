@@ -138,6 +138,8 @@ export function printPreview({ print, say, isJson }: CommandContext, reply: Fiel
   // Names come from clients and can contain control characters.
   for (const line of [...changes, ...(more > 0 ? [`and ${more} more`] : []), ...effects]) print(`${tableCell(line)}\n`);
   if (until)
-    say(`To stop if other messages arrive, add --until ${until}${takesCount ? ` --max-messages ${count}` : ''}`);
+    say(
+      `To spare messages that arrive from now on, add --until ${until}${takesCount ? ` --max-messages ${count}` : ''}`,
+    );
   say('This was a dry run. Nothing was changed.');
 }

@@ -28,7 +28,7 @@ export function counterFields(counters: Counters): JsonObject {
 
 function detailsOf({ rate, samples, avg, avgRate }: CounterStatistics): JsonObject {
   if (samples === undefined) return { rate };
-  return { avg: avg ?? 0, avg_rate: avgRate ?? 0, rate, samples };
+  return { avg: avg ?? null, avg_rate: avgRate ?? null, rate, samples };
 }
 
 /** Returns the histories that the query asks for, or null. @throws ApiError 400 */

@@ -6,7 +6,8 @@
  *   entry   [bytes u32][flags u16][lane u8][epoch u32][position u48][previousGap u48][arrivedAt u48]
  *           [headBytes u32][inlineBodyBytes u32]
  *           flags:  [publisherId u48][sequence u48]  [expiresAt u48]  [expiration f64]  [priority u8]
- *                   [deliveryCount u32]  [failedCount u32]  [deaths u8]  [sectionsBytes u32]  [bodyBytes u48]
+ *                   [deliveryCount u32]  [failedCount u32]  [origin: lane u8, position u48, arrivedAt u48]
+ *                   [deaths u8]  [sectionsBytes u32]  [bodyBytes u48]
  *           [exchange short string][routingKey short string]  [count u16 and as many short strings: extra keys]
  *           (of extra keys above 255 bytes: count u16, then length u32 and bytes of each)
  *           head (properties, AMQP 1.0 sections), inline body
@@ -21,7 +22,7 @@ import { readU16LE, readU32LE, readU48LE, writeU16LE, writeU32LE, writeU48LE } f
 import type { Address } from './address.ts';
 import type { AddressCache } from './address-cache.ts';
 import { Message, NO_KEYS, NO_PARTS } from './message.ts';
-import { QueuedMessage } from './queued-message.ts';
+import { type Origin, QueuedMessage } from './queued-message.ts';
 
 export const RECORD_VERSION = 1;
 /** Version, checksum, count. */
@@ -50,7 +51,9 @@ const FLAG_DEATHS = 4096;
 /** Only clients of AMQP 1.0 cause it. */
 const FLAG_SECTIONS = 8192;
 const FLAG_FAILED_COUNT = 16_384;
-const FLAGS_KNOWN = 32_767;
+/** It needs the feature `message_marks`. */
+const FLAG_ORIGIN = 32_768;
+const ORIGIN_BYTES = 13;
 const SHORT_KEY_BYTES_MAX = 255;
 
 /** A record or entry that is truncated, has another version, or contains impossible sizes. */
@@ -75,6 +78,7 @@ export function entryBytes(item: QueuedMessage, message: Message): number {
   if (message.priority >= 0) bytes += 1;
   if (item.deliveryCount !== 0) bytes += 4;
   if (item.failedCount !== 0) bytes += 4;
+  if (item.origin !== null) bytes += ORIGIN_BYTES;
   if (message.deaths !== 0) bytes += 1;
   if (message.sectionsBytes !== 0) bytes += 4;
   if (message.extraRoutingKeys.length > 0) bytes += extraKeysBytes(message.extraRoutingKeys);
@@ -151,6 +155,7 @@ function flagsOf(item: QueuedMessage, message: Message): number {
   if (message.priority >= 0) flags |= FLAG_PRIORITY;
   if (item.deliveryCount !== 0) flags |= FLAG_DELIVERY_COUNT;
   if (item.failedCount !== 0) flags |= FLAG_FAILED_COUNT;
+  if (item.origin !== null) flags |= FLAG_ORIGIN;
   if (message.deaths !== 0) flags |= FLAG_DEATHS;
   if (message.sectionsBytes !== 0) flags |= FLAG_SECTIONS;
   if (message.extraRoutingKeys.length > 0) {
@@ -171,10 +176,20 @@ function writeOptional(target: Buffer, at: number, item: QueuedMessage, message:
   if (message.priority >= 0) at = target.writeUInt8(message.priority, at);
   if (item.deliveryCount !== 0) at = writeU32LE(target, at, item.deliveryCount);
   if (item.failedCount !== 0) at = writeU32LE(target, at, item.failedCount);
+  if (item.origin !== null) at = writeOrigin(target, at, item.origin);
   if (message.deaths !== 0) at = target.writeUInt8(message.deaths, at);
   if (message.sectionsBytes !== 0) at = writeU32LE(target, at, message.sectionsBytes);
   if (hasParts(message.bodyBytes)) at = writeU48LE(target, at, message.bodyBytes);
   return at;
+}
+
+function writeOrigin(target: Buffer, at: number, { lane, position, arrivedAtMs }: Origin): number {
+  target[at] = lane;
+  return writeU48LE(target, writeU48LE(target, at + 1, position), arrivedAtMs);
+}
+
+function readOrigin(record: Buffer, at: number): Origin {
+  return { lane: record[at]!, position: readU48LE(record, at + 1), arrivedAtMs: readU48LE(record, at + 7) };
 }
 
 function hasLongKey(keys: readonly string[]): boolean {
@@ -274,8 +289,6 @@ export class RecordReader {
     this.end = this.start + 4 + bytes;
     if (this.end > record.length) throw cutOff('entry', this.end, record.length);
     this.flags = readU16LE(record, this.start + 4);
-    if ((this.flags & ~FLAGS_KNOWN) !== 0)
-      throw new EntryError(`entry with unknown flags 0x${this.flags.toString(16)}`);
     this.position = readU48LE(record, this.start + 11);
     this.previousGap = readU48LE(record, this.start + 17);
     this.index++;
@@ -342,6 +355,8 @@ export class RecordReader {
     if ((flags & FLAG_DELIVERY_COUNT) !== 0) at += 4;
     const failedCount = (flags & FLAG_FAILED_COUNT) === 0 ? 0 : readU32LE(record, at);
     if ((flags & FLAG_FAILED_COUNT) !== 0) at += 4;
+    const origin = (flags & FLAG_ORIGIN) === 0 ? null : readOrigin(record, at);
+    if (origin !== null) at += ORIGIN_BYTES;
     const message = this.decodeMessage(
       start + FIXED_BYTES + optionalBytes(flags),
       addresses,
@@ -367,6 +382,7 @@ export class RecordReader {
     );
     item.deliveryCount = deliveryCount;
     item.failedCount = failedCount;
+    item.origin = origin;
     item.isRedelivered = (flags & FLAG_REDELIVERED) !== 0;
     item.isRepeated = (flags & FLAG_REPEATED) !== 0;
     item.previousGap = this.previousGap;
@@ -414,6 +430,7 @@ function optionalBytes(flags: number): number {
   if ((flags & FLAG_PRIORITY) !== 0) bytes += 1;
   if ((flags & FLAG_DELIVERY_COUNT) !== 0) bytes += 4;
   if ((flags & FLAG_FAILED_COUNT) !== 0) bytes += 4;
+  if ((flags & FLAG_ORIGIN) !== 0) bytes += ORIGIN_BYTES;
   if ((flags & FLAG_DEATHS) !== 0) bytes += 1;
   if ((flags & FLAG_SECTIONS) !== 0) bytes += 4;
   return bytes + ((flags & FLAG_PARTS) === 0 ? 0 : 6);

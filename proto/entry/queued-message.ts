@@ -27,6 +27,9 @@ export type StoreState = (typeof StoreState)[keyof typeof StoreState];
 export const DEATH_REASONS = ['rejected', 'delivery_limit', 'expired', 'maxlen'] as const;
 export type DeathReason = (typeof DEATH_REASONS)[number];
 
+/** Where and when a queue has first stored a message. */
+export type Origin = Pick<QueuedMessage, 'lane' | 'position' | 'arrivedAtMs'>;
+
 export class QueuedMessage {
   readonly epoch: number;
   readonly position: number;
@@ -39,6 +42,8 @@ export class QueuedMessage {
   readonly bodyBytes: number;
   /** Time of arrival in this queue, in milliseconds of `MessageTime`. */
   readonly arrivedAtMs: number;
+  /** Null unless the message has got a new position, because it became due or was requeued at the tail. */
+  origin: Origin | null;
   /** Time of expiry, in milliseconds of `MessageTime`; 0 for none. */
   expiresAtMs: number;
   /** How often the message was requeued. Quorum queues show this as x-delivery-count. */
@@ -93,6 +98,7 @@ export class QueuedMessage {
     this.isPersistent = isPersistent;
     this.bodyBytes = bodyBytes;
     this.arrivedAtMs = arrivedAtMs;
+    this.origin = null;
     this.expiresAtMs = expiresAtMs;
     this.deliveryCount = 0;
     this.failedCount = 0;

@@ -162,6 +162,7 @@ function copyOf({ item, message }: Kept): QueuedMessage {
   const copy = new QueuedMessage(epoch, position, message, lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs);
   copy.deliveryCount = item.deliveryCount;
   copy.failedCount = item.failedCount;
+  copy.origin = item.origin;
   copy.dueAtMs = item.dueAtMs;
   copy.death = item.death;
   copy.isRepeated = item.isRepeated;

@@ -3,10 +3,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { runSteps } from '../plugins/management/administration/steps.ts';
+import { testLists } from '../plugins/management/messages/lists.ts';
 import { testPromises } from '../plugins/management/messages/promises.ts';
 import { ApiClient } from '../plugins/management/support/api.ts';
 import { eventually } from '../support/wait-for.ts';
 import { clientOf, control, LocalCluster, PATIENT_CLUSTER } from './support/local-cluster.ts';
+
+test('each operation with a message in each list, through another node and after a failover', async (context) => {
+  const cluster = new LocalCluster(context);
+  const [first, second, third] = await cluster.start();
+  const api = new ApiClient(second!.ports.management!);
+  const { channel } = await clientOf(context, third!);
+  await testLists(context, { api, channel }, { node: first!.nodeName, fail: () => cluster.end(first!, 'SIGKILL') });
+});
 
 test('actions do what they promise in a cluster', async (context) => {
   const [first, second, third] = await new LocalCluster(context).start(...PATIENT_CLUSTER);

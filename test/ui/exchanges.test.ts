@@ -101,7 +101,7 @@ test('a binding shows its user, and that a topic permission suspends it', async 
   await bind('prices', 'prices', { routing_key: 'gold' });
   await api.ok('PUT', '/api/topic-permissions/%2F/guest', { exchange: 'prices', write: '', read: '^news' });
   await open('#/queues/%2F/prices');
-  await page.getByRole('row', { name: /prices gold guest suspended/ }).waitFor();
+  await page.getByRole('row', { name: /prices gold suspended guest/ }).waitFor();
   await see('gold (suspended)');
 });
 

@@ -187,7 +187,7 @@ test('the deletion of a user is marked as a loss only if an exclusive queue has 
   await connection.close();
 });
 
-test('on a phone, the buttons of a group are within the window', async () => {
+test('on a phone, the buttons of a group and of a binding are within the window', async () => {
   const [queue, key] = ['phone', 'a-customer-with-a-long-name'];
   await api.ok('PUT', `/api/queues/%2F/${queue}`, {
     durable: true,
@@ -196,10 +196,14 @@ test('on a phone, the buttons of a group are within the window', async () => {
   const settings = { rate: 1000, concurrency: 100, 'max-length': 100_000 };
   await api.ok('POST', '/api/operations/set_message_group/%2F', { queue, key, settings });
   await api.ok('POST', '/api/operations/pause_message_group/%2F', { queue, key });
+  await api.ok('POST', `/api/bindings/%2F/e/amq.headers/q/${queue}`, {
+    routing_key: key,
+    arguments: { customer: key },
+  });
   const tab = await newPage(GUEST);
   await tab.setViewportSize({ width: 360, height: 740 });
   await open(`#/queues/%2F/${queue}`, tab);
-  for (const name of [`Resume ${key}`, `Limits of ${key}`]) {
+  for (const name of [`Resume ${key}`, `Limits of ${key}`, 'Unbind']) {
     const { x, width } = (await tab.getByRole('button', { name }).boundingBox())!;
     assert.ok(x + width <= 360, `${name} ends at ${x + width}`);
   }

@@ -140,7 +140,7 @@ test('the page publishes, purges and deletes, and shows the message count when i
   await page.getByText('This queue does not exist').waitFor();
 });
 
-test('a purge or a deletion asks again if messages have arrived since the count', async () => {
+test('a purge leaves the messages that have arrived since the count, and a deletion offers to include them', async () => {
   await declare('growing', 1);
   await declare('feeder', 0, { 'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': 'growing' });
   await open('#/queues/%2F/growing');
@@ -148,41 +148,58 @@ test('a purge or a deletion asks again if messages have arrived since the count'
   await button('Purge 1 message').waitFor();
   await publish(channel, 'growing', bodies(2));
   await button('Purge 1 message').click();
-  await dialog.getByText('was not purged: expected at most 1 messages, found 3').waitFor();
-  assert.equal(await read('growing', 'messages'), 3);
-  await button('Purge 3 messages').click();
   await dialog.waitFor({ state: 'hidden' });
+  assert.equal(await read('growing', 'messages'), 2);
   await button('Delete…').first().click();
   await see(dialog, "The queue 'feeder' in vhost '/' sends its dead letters here.");
+  await dialog.getByLabel('Include messages that arrive until I confirm').waitFor();
   await publish(channel, 'growing', bodies(5));
-  await button('Delete with 0 messages').click();
+  await button('Delete with 2 messages').click();
+  await dialog.getByText('was not deleted: expected at most 2 messages, found 7').waitFor();
   await dialog.getByLabel('Include messages that arrive until I confirm').check();
   await publish(channel, 'growing', bodies(5));
-  await button('Delete with 5 messages and newer ones').click();
+  await button('Delete with 7 messages and newer ones').click();
   await page.waitForURL(/#\/queues$/);
 });
 
-test('a purge of several queues spares the one with other messages, and says what has happened to each', async () => {
+test('a deletion of several queues spares the one with other messages, and says what has happened to each', async () => {
   const names = ['three-a', 'three-b', 'three-c'];
   for (const name of names) await declare(name, 2);
   await open('#/queues?name=three-');
   await row('three-c').waitFor();
   await page.getByLabel('Select all on this page').check();
-  await button('Purge…').click();
-  await button('Purge 6 messages').waitFor();
+  await button('Delete…').click();
+  await button('Delete with 6 messages').waitFor();
   for (const _ of [1, 2]) await channel.get('three-b', { noAck: true });
   await publish(channel, 'three-b', bodies(1));
-  await button('Purge 6 messages').click();
+  await button('Delete with 6 messages').click();
   for (const text of [
-    /three-a.* was purged/,
-    /three-b.* was not purged: messages have arrived/,
-    /three-c.* was purged/,
+    /three-a.* was deleted/,
+    /three-b.* was not deleted: messages have arrived/,
+    /three-c.* was deleted/,
   ]) {
     await dialog.getByRole('listitem').filter({ hasText: text }).waitFor();
   }
-  assert.deepEqual(await Promise.all(names.map((name) => read(name, 'messages'))), [0, 1, 0]);
-  await button('Purge 1 message').click();
+  assert.deepEqual(await Promise.all(names.map((name) => read(name, 'messages'))), [undefined, 1, undefined]);
+  await button('Delete with 1 message').click();
   await dialog.waitFor({ state: 'hidden' });
+});
+
+test('a scheduled message is called scheduled, and a link leads to it behind a backlog', async () => {
+  await declare('planned', 30, { 'x-message-group-by': 'routing-key', 'x-message-group-order': 'fair' });
+  const headers = { 'x-opt-delivery-time': Date.now() + 3_600_000 };
+  channel.sendToQueue('planned', Buffer.from('tomorrow'), { headers });
+  await open('#/queues/%2F/planned');
+  await page.getByRole('table', { name: 'Groups' }).getByText('30', { exact: true }).waitFor();
+  const link = page.locator('a[href*="cursor="]');
+  await link.waitFor();
+  assert.deepEqual([await button('Retry now…').count(), await page.getByText('not read yet').count()], [0, 0]);
+  await link.click();
+  await row(/tomorrow.*Scheduled for/).waitFor();
+  await button('Delete messages…').click();
+  await dialog.getByText('Delete all ready and scheduled messages').waitFor();
+  await button('Delete 31 messages').click();
+  await page.getByText('Deleted 31 messages.').waitFor();
 });
 
 test('the page says why messages wait, and pauses and resumes the queue', async () => {

@@ -108,6 +108,7 @@ export function peekedJson(message: PeekedMessage, encoding: PayloadEncoding): R
     redelivered: message.isRedelivered,
     delivery_count: message.deliveryCount,
     ...(message.dueAtMs !== undefined && { due_at: message.dueAtMs && Math.ceil(message.dueAtMs) }),
+    ...(message.isScheduled && { scheduled: true }),
     ...(message.isBlocked !== undefined && { blocked: message.isBlocked }),
     ...(message.holder && { unacknowledged: message.holder }),
     arrived_at: Math.floor(message.arrivedAtMs),

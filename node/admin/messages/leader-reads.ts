@@ -5,7 +5,6 @@
  * Every question can be repeated safely. The answer null means that the caller should look up the leader and retry.
  */
 
-import { randomBytes } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { OwnGroup } from '../../../cluster/metadata/definitions.ts';
 import { withPlainBody } from '../../../proto/amqp10/plain-body.ts';
@@ -27,10 +26,11 @@ import { StreamLeader } from '../../broker/stream/stream-leader.ts';
 import type { Topology } from '../../broker/topology/topology.ts';
 import { replyTo } from '../../network/consuming/ask-queue.ts';
 import { guardProblem } from '../objects/counted-loss.ts';
+import { isMarked, type Mark } from '../objects/mark.ts';
 import type { LeaderGuard } from '../objects/queue-operations.ts';
 import { bodyRange, peekedContent } from './content.ts';
 import type { PeekedMessage, Selection } from './message-operations.ts';
-import { hasFilter, idOf, matchesFilter, placeOf } from './selection.ts';
+import { hasFilter, identityOf, idOf, matchesFilter, placeOf } from './selection.ts';
 import { ANSWER_MS, RETRY_MS } from './waiting.ts';
 
 export const SLICE_COUNT_MAX = 512;
@@ -49,11 +49,18 @@ const CACHED_MS = 5000;
 /** Longest wait for a running retry, purge or deletion before the answer says so. It is well below the time-out of questions. */
 const RUNNING_MS = 1000;
 
+/** Tells a node of 0.17.0 that messages may have returned. Its marked transfers then leave the redelivered ones. */
+const RETURNS = { before: '0.0', after: '1.0' };
+
 export interface ScanQuestion {
   readonly from: Place;
   /** The end of the queue according to the first answer. Later messages are left out. Null in the first question. */
   readonly until: number | null;
   readonly selection: Selection;
+  /** True to search the whole queue for the ids, because their messages may have got new positions. */
+  readonly mayHaveMoved?: boolean;
+  /** Leaves out the messages that were first stored at or after this position. */
+  readonly end?: number | undefined;
   readonly skipCount: number;
   readonly countMax: number;
   readonly bodyBytesMax: number;
@@ -68,10 +75,11 @@ export interface ScanAnswer {
   readonly until: number;
   /** All ready and delayed messages, when the scan began. */
   readonly waitingCount: number;
+  /** Only from `RUNNING`: the unacknowledged messages from that place on, whether or not they match the filter. */
+  readonly runningCount?: number;
   /** The part of `until` that was ready when the scan began. Later messages waited for their commit. */
   readonly readyUntil?: number;
-  /** Two tokens, START.UNMARKED.ALL, that count the returns of messages. Version 0.16.0 has none. */
-  readonly returns?: { readonly before: string; readonly after: string };
+  readonly returns?: typeof RETURNS;
   readonly next: Place | null;
 }
 
@@ -126,8 +134,6 @@ export interface LeaderAnswers {
 
 export class LeaderReads {
   private readonly topology: Topology;
-  /** The counters of the queues begin again after a restart. */
-  private readonly startId = randomBytes(4).toString('hex');
   private readonly cached = new Map<string, { readonly message: Message; readonly timer: NodeJS.Timeout }>();
   /** The results of running and recent retries, purges and deletions, by id. */
   private readonly runs = new Map<string, Promise<Counted | 'lost'>>();
@@ -145,12 +151,8 @@ export class LeaderReads {
     }
     if (queue === null || queue.isOpening) return null;
     if (question.type === 'scan') {
-      const { counters } = queue;
-      const token = (): string =>
-        `${this.startId}.${counters.returnedUnmarked}.${counters.returned - counters.returnedDead}`;
-      const before = token();
       const answer = await (question.from.lane === RUNNING.lane ? scanRunning : scan)(queue, question);
-      return answer && { ...answer, returns: { before, after: token() } };
+      return answer && { ...answer, returns: RETURNS };
     }
     if (question.type === 'chunk') return this.chunk(queue, question);
     if (question.type === 'groups') return listGroups(queue, question);
@@ -197,10 +199,11 @@ async function scan(queue: LocalQueue, question: ScanQuestion): Promise<ScanAnsw
   const until = question.until ?? inspector.nextPosition;
   const readyUntil = Math.min(until, inspector.readyEnd);
   const { waitingCount } = inspector;
-  const ids = selection.ids === null ? null : new Set(selection.ids);
-  const places = selection.ids?.map(placeOf).sort(queue.inspector.order) ?? null;
+  const isChosen = chooserOf(question);
+  const places = question.mayHaveMoved === true ? null : (selection.ids?.map(placeOf).sort(inspector.order) ?? null);
   const from = firstFrom(queue, places, question.from);
-  const count = hasFilter(selection) ? SLICE_COUNT_MAX : Math.min(SLICE_COUNT_MAX, skipCount + countMax);
+  const isSearch = hasFilter(selection) || question.mayHaveMoved === true || question.end !== undefined;
+  const count = isSearch ? SLICE_COUNT_MAX : Math.min(SLICE_COUNT_MAX, skipCount + countMax);
   const slice = from === null ? { messages: [], next: null } : await browse(queue, { from, until, countMax: count });
   if (slice === null) return null;
   const messages: PeekedMessage[] = [];
@@ -215,11 +218,7 @@ async function scan(queue: LocalQueue, question: ScanQuestion): Promise<ScanAnsw
     }
     await turn.pause();
     examinedCount++;
-    if (
-      ids?.has(idOf(browsed.item)) === false ||
-      !(await matchesFilter(browsed.message, selection, inspector.groupKey))
-    )
-      continue;
+    if (!isChosen(browsed.item) || !(await matchesFilter(browsed.message, selection, inspector.groupKey))) continue;
     if (skippedCount < skipCount) skippedCount++;
     else messages.push(peeked(queue, browsed, question));
   }
@@ -234,15 +233,22 @@ async function scan(queue: LocalQueue, question: ScanQuestion): Promise<ScanAnsw
   };
 }
 
+function chooserOf({ selection: { ids }, end = Infinity }: ScanQuestion): (item: QueuedMessage) => boolean {
+  const identities = ids && new Set(ids.map(identityOf));
+  return (item) => (item.origin ?? item).position < end && identities?.has(identityOf(idOf(item))) !== false;
+}
+
 /** The backlog has no part in the time that this takes. */
 async function scanRunning(queue: LocalQueue, question: ScanQuestion): Promise<ScanAnswer | null> {
   const { selection, skipCount, countMax, from } = question;
   const { inspector } = queue;
+  const isChosen = chooserOf(question);
   const running = Array.from(queue.unsettled.all())
     .flatMap((holder) => Array.from(holder.items.values(), (item) => ({ item, request: holder.request })))
-    .filter(({ item }) => item.position >= from.position && selection.ids?.includes(idOf(item)) !== false)
+    .filter(({ item }) => item.position >= from.position && isChosen(item))
     .sort((a, b) => a.item.position - b.item.position);
-  const answer = { messages: [] as PeekedMessage[], examinedCount: 0, skippedCount: 0, until: 0, waitingCount: 0 };
+  const counts = { examinedCount: 0, skippedCount: 0, waitingCount: 0, runningCount: running.length };
+  const answer = { messages: [] as PeekedMessage[], until: 0, ...counts };
   const [turn, untilMs] = [new Slices(), performance.now() + RUNNING_MS];
   let stored: readonly QueuedMessage[] = [];
   let bytes = 0;
@@ -335,7 +341,7 @@ async function remove(queue: LocalQueue, ids: readonly string[]): Promise<Leader
   const left = new Set(ids);
   const places = ids.map(placeOf).sort(queue.inspector.order);
   const until = Math.max(...places.map(({ position }) => position)) + 1;
-  for (let from = places[0] ?? null; from !== null;) {
+  for (let from: Place | null = places[0] ?? null; from !== null;) {
     const slice = await browse(queue, { from, until, countMax: SLICE_COUNT_MAX }, (item) => left.delete(idOf(item)));
     if (slice === null) return null;
     from = firstFrom(queue, places, slice.next);
@@ -363,7 +369,8 @@ async function destroy(queue: LocalQueue | StreamLeader, question: Destroying): 
       replyTo((sink) => queue.remove(conditions, sink, 0)),
     );
   } else if (question.epoch === queue.definition.epoch && !(queue instanceof StreamLeader)) {
-    reply = await replyOf(queue, (sink) => queue.purge(sink, 0, check));
+    const { mark, countMax } = question;
+    reply = await (mark ? purgeMarked(queue, mark, countMax) : replyOf(queue, (sink) => queue.purge(sink, 0, check)));
   }
   if (reply?.type === 'purged' || reply?.type === 'removed') return { count: reply.count };
   const lost = `the leader of the queue has changed or is too slow, and may have ${question.type}d it: count again`;
@@ -372,23 +379,63 @@ async function destroy(queue: LocalQueue | StreamLeader, question: Destroying): 
   return { count: null, refusal: message, ...(kind === 'unavailable' && { kind }) };
 }
 
+/** Purges the messages of a mark. Returns null if the queue has lost its leader. */
+async function purgeMarked(queue: LocalQueue, mark: Mark, countMax: number): Promise<QueueReply | null> {
+  const { inspector } = queue;
+  // A queue that has no other messages is purged as a whole, without reading it.
+  const checkWhole = (count: number): Refusal | null => {
+    const hasLater = inspector.nextPosition > mark.end || queue.counters.lastPublishMs > mark.timeMs;
+    return hasLater || mark.ranges.length > 0 || count > countMax ? preconditionFailed('not the whole queue') : null;
+  };
+  const whole = await replyOf(queue, (sink) => queue.purge(sink, 0, checkWhole));
+  if (whole?.type !== 'refused' || whole.refusal.kind !== 'precondition-failed') return whole;
+
+  const isChosen = (item: QueuedMessage): boolean => isMarked(mark, item, item.origin ?? item);
+  const visit = (shouldRemove: (item: QueuedMessage) => boolean) =>
+    browseAll(queue, { from: HEAD, until: inspector.nextPosition, dropName: 'purged' }, shouldRemove);
+  let count = 0;
+  const countOne = (item: QueuedMessage): boolean => {
+    if (isChosen(item)) count++;
+    return false;
+  };
+  if (inspector.purgeableCount > countMax && !(await visit(countOne))) return null;
+  const letterCount = inspector.countLetters(mark.end, isChosen);
+  const problem =
+    letterCount === null
+      ? 'dead letters have arrived since the count: count again'
+      : guardProblem(count + letterCount, countMax, false);
+  if (problem !== null) return { type: 'refused', refusal: preconditionFailed(problem) };
+  count = inspector.purgeLetters();
+  // A message can return or become due behind the place that a round has reached.
+  for (let before = -1; count > before;) {
+    before = count;
+    if (!(await visit((item) => isChosen(item) && count < countMax && ++count > 0))) return null;
+    while (inspector.isPurging && !queue.isDeleted) await pause(RETRY_MS);
+    if (!(await isStored(queue))) return null;
+  }
+  return { type: 'purged', count };
+}
+
 /** Makes all delayed retries ready, and resolves when that is stored. */
 async function retryDelayed(queue: LocalQueue): Promise<{ readonly count: number } | 'lost'> {
-  const count = await queue.inspector.releaseRetries(
-    async (first, until, each) => {
-      for (let from: Place | null = first; from?.lane === first.lane && from.position < until;) {
-        const slice = await browse(queue, { from, until, countMax: SLICE_COUNT_MAX, isLanesOnly: true }, (item) => {
-          each(item);
-          return false;
-        });
-        if (slice === null) return false;
-        from = slice.next;
-      }
-      return true;
-    },
-    () => pause(RETRY_MS),
-  );
-  return count !== null && (await isStored(queue)) ? { count } : 'lost';
+  const { inspector } = queue;
+  const { requeuer } = inspector;
+  let count = 0;
+  const release = (item: QueuedMessage): boolean => {
+    if (requeuer.release(item)) count++;
+    return false;
+  };
+  // The lanes come first, because their delayed messages may be set aside meanwhile.
+  for (const range of inspector.rangesWithRetries) {
+    if (!(await browseAll(queue, { ...range, isLanesOnly: true }, release))) return 'lost';
+  }
+  if (queue.isDeleted) return 'lost';
+  count += inspector.retries?.count ?? 0;
+  requeuer.releaseAll();
+  queue.wake();
+  while (inspector.retries?.isReleasing === true) await pause(RETRY_MS);
+  requeuer.onStoredReleased();
+  return (await isStored(queue)) ? { count } : 'lost';
 }
 
 /** Waits until all changes of the queue are stored. Returns false if it has lost its leadership, or takes too long. */
@@ -415,10 +462,26 @@ function firstFrom(queue: LocalQueue, places: readonly Place[] | null, from: Pla
 
 function browse(
   queue: LocalQueue,
-  range: Pick<BrowseRequest, 'from' | 'until' | 'countMax' | 'isLanesOnly'>,
+  range: Pick<BrowseRequest, 'from' | 'until' | 'countMax' | 'isLanesOnly' | 'dropName'>,
   shouldRemove: BrowseRequest['shouldRemove'] = () => false,
 ): Promise<Slice | null> {
   return within(ANSWER_MS, new Promise<Slice | null>((done) => queue.browse({ ...range, shouldRemove, done })));
+}
+
+/** Visits all messages of a range; with `isLanesOnly`, those of one lane. Returns false if the queue has lost its leader. */
+async function browseAll(
+  queue: LocalQueue,
+  range: Pick<BrowseRequest, 'from' | 'until' | 'isLanesOnly' | 'dropName'>,
+  shouldRemove: BrowseRequest['shouldRemove'],
+): Promise<boolean> {
+  const isInRange = ({ lane, position }: Place): boolean =>
+    position < range.until && (range.isLanesOnly !== true || lane === range.from.lane);
+  for (let from: Place | null = range.from; from !== null && isInRange(from);) {
+    const slice = await browse(queue, { ...range, from, countMax: SLICE_COUNT_MAX }, shouldRemove);
+    if (slice === null) return false;
+    from = slice.next;
+  }
+  return true;
 }
 
 function peeked(

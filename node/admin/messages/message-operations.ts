@@ -88,8 +88,9 @@ export interface PeekedMessage {
   readonly extraRoutingKeys?: readonly string[];
   readonly isRedelivered: boolean;
   readonly deliveryCount: number;
-  /** Null unless the message waits for its retry. A stream omits both fields. */
+  /** Null unless the message waits for its retry or is scheduled. A stream omits these three fields. */
   readonly dueAtMs?: number | null;
+  readonly isScheduled?: boolean;
   readonly isBlocked?: boolean;
   /** Only for an unacknowledged message. It has no consumer if basic.get has taken it. */
   readonly holder?: {

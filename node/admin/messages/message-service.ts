@@ -245,8 +245,7 @@ export class MessageService {
         throw preconditionFailed(`'${request.queue}' is a stream: expected a classic or quorum queue. ${remedy}`);
       }
       const target = request.target && new TransferTarget(session, broker.topology, survey, request.target);
-      const marksReturns = hasFeature(this.parts.metadata.view, 'guarded_positions');
-      return new Transfer(origin, request, source, target, { alarms: broker.alarms, marksReturns });
+      return new Transfer(origin, request, source, target, broker);
     });
     const overtaking = repeatedIn(this.ownTransfers.list(), origin.id);
     if (overtaking !== null) return overtaking;

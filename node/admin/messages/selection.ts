@@ -7,7 +7,7 @@ import { type FieldValue, findField } from '../../../proto/amqp091/field-table.t
 import { plainValue } from '../../../proto/amqp091/plain-table.ts';
 import { decodeProperties, headersOf } from '../../../proto/amqp091/properties.ts';
 import type { Message } from '../../../proto/entry/message.ts';
-import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
+import type { Origin, QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import { DEFAULT_EXCHANGE_ALIAS } from '../../broker/base/names.ts';
 import { preconditionFailed } from '../../broker/base/refusal.ts';
 import type { GroupKey } from '../../broker/queue/groups/group-key.ts';
@@ -26,17 +26,26 @@ const GZIP_MAGIC = Buffer.from([0x1f, 0x8b]);
 
 /**
  * Returns the id of a message. It includes the time of arrival, which prevents it from matching a message of a later
- * queue with the same name.
+ * queue with the same name. A message that has got a new position has a new id, which ends with its first place.
  */
-export function idOf({ lane, position, epoch, arrivedAtMs }: QueuedMessage): string {
-  return `${lane}-${position}-${epoch}-${Math.floor(arrivedAtMs).toString(36)}`;
+export function idOf(item: QueuedMessage): string {
+  const { lane, position, epoch, origin } = item;
+  const id = `${lane}-${position}-${epoch}-${Math.floor((origin ?? item).arrivedAtMs).toString(36)}`;
+  return origin === null ? id : `${id}-${origin.lane}-${origin.position}`;
 }
 
 /** @throws Refusal */
-export function placeOf(id: string): Place {
-  const match = /^(\d{1,3})-(\d{1,14})-\d{1,10}-[\da-z]{1,10}$/.exec(id);
+export function placeOf(id: string): Place & { readonly origin: Origin } {
+  const match = /^(\d{1,3})-(\d{1,14})-\d{1,10}-([\da-z]{1,10})(?:-(\d{1,3})-(\d{1,14}))?$/.exec(id);
   if (match === null) throw preconditionFailed(`message id '${id.slice(0, 50)}': expected an id from a peek`);
-  return { lane: Number(match[1]), position: Number(match[2]) };
+  const [, lane, position, time, firstLane = lane, firstPosition = position] = match;
+  const origin = { lane: Number(firstLane), position: Number(firstPosition), arrivedAtMs: Number.parseInt(time!, 36) };
+  return { lane: Number(lane), position: Number(position), origin };
+}
+
+/** Returns a text that is the same for all ids of one message. */
+export function identityOf(id: string): string {
+  return Object.values(placeOf(id).origin).join();
 }
 
 /** @throws Refusal */

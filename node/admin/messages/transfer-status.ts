@@ -10,7 +10,7 @@ export interface TransferStatus {
   readonly action: 'copy' | 'move' | 'delete';
   readonly isDryRun: boolean;
   readonly state: 'running' | 'blocked' | 'finished' | 'cancelled' | 'failed';
-  /** Why it is blocked or has failed; otherwise empty. */
+  /** Why it is blocked or has failed, or which counted messages it could not take; otherwise empty. */
   readonly reason: string;
   readonly examined: number;
   readonly matched: number;
@@ -23,7 +23,7 @@ export interface TransferStatus {
   readonly removed: number;
   /** The copies that each queue has confirmed. One can have more than `published`, if another has refused some. */
   readonly targets: readonly { readonly queue: string; readonly published: number }[];
-  /** Marks the end of the queue at the start. Empty until the queue has answered. */
+  /** The mark of the counted messages. Empty until the transfer has finished. */
   readonly until: string;
 }
 

@@ -4,23 +4,25 @@
  *   read a slice of the source -> publish the copies -> wait for their confirms -> remove the confirmed originals
  *
  * An original stays ready until its copy is confirmed. A crash at any step can therefore duplicate one batch, but
- * cannot lose a message. Messages that arrive after the start are left alone, so a transfer ends even if the copies are
- * routed back to the source.
+ * cannot lose a message. Messages that arrive after its dry run, or else after its start, are left alone (objects/mark.ts),
+ * so a transfer ends even if the copies are routed back to the source.
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
+import type { MessageTime } from '../../../proto/base/time/clock.ts';
 import { whenDecided } from '../../access/access.ts';
 import { Slices } from '../../base/slices.ts';
 import { within } from '../../base/within.ts';
 import { count } from '../../base/words.ts';
 import type { AlarmBoard } from '../../broker/alarms/alarm-board.ts';
-import { preconditionFailed, Refusal } from '../../broker/base/refusal.ts';
+import { Refusal } from '../../broker/base/refusal.ts';
 import type { Place } from '../../broker/queue/inspection/browser.ts';
-import { CHUNK_BYTES, HEAD, type ScanAnswer, SLICE_COUNT_MAX } from './leader-reads.ts';
-import type { PeekedMessage, TransferRequest } from './message-operations.ts';
-import { isEverything, placeOf } from './selection.ts';
+import { SCHEDULED_LANE } from '../../broker/queue/lanes/ready-lanes.ts';
+import { isMarked, MARGIN_MS, type Mark, markText, parseMark } from '../objects/mark.ts';
+import { CHUNK_BYTES, HEAD, RUNNING, type ScanAnswer, SLICE_COUNT_MAX } from './leader-reads.ts';
+import type { PeekedMessage, Selection, TransferRequest } from './message-operations.ts';
+import { hasFilter, identityOf, isEverything, placeOf } from './selection.ts';
 import type { SourceQueue } from './source-queue.ts';
-import { includes, type Mark, markText, parseMark, type Ranges } from './transfer-mark.ts';
 import type { TransferStatus } from './transfer-status.ts';
 import type { Copy, TransferTarget } from './transfer-target.ts';
 import { ANSWER_MS, RETRY_MS, unavailable } from './waiting.ts';
@@ -36,8 +38,9 @@ export class Transfer {
   private readonly alarms: AlarmBoard;
   /** Null until the queue has answered. */
   private mark: Mark | null;
-  /** False while a member of the cluster would refuse a mark with returns. */
-  private readonly marksReturns: boolean;
+  private readonly messageTime: MessageTime;
+  /** The identities of the named messages that were found. */
+  private readonly found = new Set<string>();
   private isCancelled = false;
 
   /** @throws Refusal */
@@ -46,7 +49,7 @@ export class Transfer {
     request: TransferRequest,
     source: SourceQueue,
     target: TransferTarget | null,
-    { alarms, marksReturns }: { readonly alarms: AlarmBoard; readonly marksReturns: boolean },
+    { alarms, messageTime }: { readonly alarms: AlarmBoard; readonly messageTime: MessageTime },
   ) {
     const { queue, action, isDryRun } = request;
     const counts = { examined: 0, matched: 0, unroutable: 0, readdressed: 0, published: 0, removed: 0, targets: [] };
@@ -56,7 +59,7 @@ export class Transfer {
     this.source = source;
     this.target = target;
     this.alarms = alarms;
-    this.marksReturns = marksReturns;
+    this.messageTime = messageTime;
   }
 
   cancel(): void {
@@ -66,8 +69,9 @@ export class Transfer {
   /** Resolves at the end; `status` then has the result. */
   async run(): Promise<void> {
     try {
-      this.status.state = await this.runBatches();
-      this.status.reason = '';
+      const state = await this.runRounds();
+      const reason = state === 'finished' ? await this.finish() : '';
+      Object.assign(this.status, { state, reason });
     } catch (error) {
       // A refusal or a bug ends this transfer only. The reason is logged with the status.
       this.status.state = 'failed';
@@ -76,65 +80,112 @@ export class Transfer {
     this.target?.close();
   }
 
-  private async runBatches(): Promise<'finished' | 'cancelled'> {
-    const { status } = this;
-    const { selection, isDryRun } = this.request;
-    const totalMax = this.request.countMax ?? Number.POSITIVE_INFINITY;
+  /** Without a count of its own, it takes no more than its dry run has counted. */
+  private get totalMax(): number {
+    return this.request.countMax ?? this.mark?.count ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** A message can return or become due behind the place that a round has reached. So further rounds look for missing ones. */
+  private async runRounds(): Promise<'finished' | 'cancelled'> {
+    const { status, found } = this;
+    const { selection, action, isDryRun } = this.request;
+    const expectedCount = this.mark?.count ?? 0;
+    let state = await this.runRound(selection);
+    // A search reads the whole queue, so it is made only for messages that can get a new position.
+    const mayMove = (id: string) => this.source.definition.type === 'quorum' || placeOf(id).lane === SCHEDULED_LANE;
+    const ids = selection.ids?.filter((id) => !found.has(identityOf(id)) && mayMove(id)) ?? [];
+    if (state === 'finished' && ids.length > 0) state = await this.runRound({ ...selection, ids }, true);
+    if (isDryRun || action === 'copy' || expectedCount > this.totalMax) return state;
+    for (let before = -1; state === 'finished' && status.removed > before && status.removed < expectedCount;) {
+      if (action === 'move' && status.removed < status.matched) break; // it would publish some messages twice
+      before = status.matched = status.removed;
+      await pause(RETRY_MS);
+      state = await this.runRound(selection);
+    }
+    return state;
+  }
+
+  /** @param mayHaveMoved see `ScanQuestion` */
+  private async runRound(selection: Selection, mayHaveMoved = false): Promise<'finished' | 'cancelled'> {
+    const { status, totalMax } = this;
+    const { isDryRun } = this.request;
     const rate = (isDryRun ? null : this.request.ratePerSecond) ?? Number.POSITIVE_INFINITY;
     const bodyBytesMax = isDryRun || this.target === null ? 0 : CHUNK_BYTES;
-    const question = { type: 'scan', selection, skipCount: 0, bodyBytesMax } as const;
-    const countsAll = isDryRun && this.target === null && this.mark === null && isEverything(selection);
-    const ranges: Ranges = new Map();
-    let returns: string | null = null;
-    let sparedCount = 0;
+    const markedEnd = this.request.until === null ? undefined : this.mark?.end;
+    const question = { type: 'scan', selection, mayHaveMoved, end: markedEnd, skipCount: 0, bodyBytesMax } as const;
+    const ranges = new Map<number, Mark['ranges'][number]>();
+    let until: number | null = null;
     let nextBatchMs = 0;
     for (let from: Place | null = HEAD; from !== null && status.matched < totalMax;) {
       await this.waitUntil(nextBatchMs);
       if (this.isCancelled) return 'cancelled';
       const startMs = performance.now();
       const countMax = Math.min(SLICE_COUNT_MAX, totalMax - status.matched, Math.ceil(rate / BATCHES_PER_SECOND));
-      const answer: ScanAnswer = await this.source.ask({ ...question, from, until: this.mark?.end ?? null, countMax });
-      const isWhole = countsAll && this.mark === null && answer.waitingCount <= totalMax;
-      if (this.mark === null && isDryRun && this.marksReturns) returns = answer.returns?.before ?? null;
-      const end = isDryRun && !isWhole ? (answer.readyUntil ?? answer.until) : answer.until;
-      this.mark ??= { end, ranges: null, counted: null };
+      const answer: ScanAnswer = await this.source.ask({ ...question, from, until, countMax });
+      until = answer.until;
+      const countsAll = isDryRun && this.target === null && this.mark === null && isEverything(selection);
+      const isWhole = countsAll && answer.waitingCount <= totalMax;
+      const end = isDryRun && !isWhole ? (answer.readyUntil ?? until) : until;
+      this.mark ??= { timeMs: this.messageTime.nowMs() + MARGIN_MS, end, count: Infinity, ranges: [] };
       if (isWhole) {
         status.matched = answer.waitingCount;
-        this.showMark(this.mark, returns);
-        return 'finished';
+        break;
       }
-      const marked = answer.messages.filter(({ id }) => includes(this.mark!, placeOf(id)));
-      const hasReturns = this.mark.counted !== null && this.mark.counted.returns !== answer.returns?.after;
-      const areMarked = this.mark.counted?.returns.split('.')[1] === answer.returns?.after.split('.')[1];
-      const messages = marked.filter(({ isRedelivered }) => !hasReturns || (areMarked && !isRedelivered));
-      for (const { lane, position } of messages.map(({ id }) => placeOf(id)))
-        ranges.set(lane, [ranges.get(lane)?.[0] ?? position, position]);
-      sparedCount += marked.length - messages.length;
+      const messages = this.marked(answer);
+      for (const { id } of messages) {
+        const { lane, position } = placeOf(id);
+        ranges.set(lane, [lane, ranges.get(lane)?.[1] ?? position, position]);
+        if (selection.ids !== null) this.found.add(identityOf(id));
+      }
       status.examined += answer.examinedCount;
       status.matched += messages.length;
-      this.showMark(this.mark, returns);
       if (this.target !== null) await this.publish(this.target, messages);
       else if (!isDryRun) await this.remove(messages.map(({ id }) => id));
-      if (status.matched === totalMax) this.showMark({ ...this.mark, ranges }, returns);
+      if (isDryRun && !mayHaveMoved && status.matched === totalMax)
+        this.mark = { ...this.mark, ranges: [...ranges.values()] };
       from = answer.next;
       nextBatchMs = startMs + (1000 * messages.length) / rate;
     }
-    if (status.state === 'blocked') return 'cancelled';
-    if (sparedCount > 0 && status.matched < Math.min(totalMax, this.mark!.counted!.count)) {
-      const left = `left ${count(sparedCount, 'message')} alone, which may have returned after the count`;
-      throw preconditionFailed(
-        `${left}: count again, and pause the queue first if its consumers keep returning messages`,
-      );
-    }
-    return 'finished';
+    return status.state === 'blocked' ? 'cancelled' : 'finished';
   }
 
-  /** @param returns the token before a dry run. It is needless if that has counted all the messages that it names */
-  private showMark(mark: Mark, returns: string | null): void {
-    const count = this.status.matched;
-    const counted =
-      returns === null || count === this.request.selection.ids?.length ? mark.counted : { count, returns };
-    this.status.until = markText(this.source.definition, { ...mark, counted });
+  private marked({ messages }: ScanAnswer): PeekedMessage[] {
+    return messages.filter(({ id }) => {
+      const place = placeOf(id);
+      return isMarked(this.mark!, place, place.origin);
+    });
+  }
+
+  /** Makes the mark, and returns a text about the counted messages that could not be taken. */
+  private async finish(): Promise<string> {
+    const { status, mark } = this;
+    const { isDryRun, action, until } = this.request;
+    if (mark === null) return '';
+    const doneCount = isDryRun || action !== 'delete' ? status.matched : status.removed;
+    const expectedCount = isDryRun ? this.totalMax : until === null ? 0 : Math.min(mark.count, this.totalMax);
+    const missingCount = Math.max(0, expectedCount - doneCount);
+    const heldCount = missingCount === 0 ? 0 : Math.min(missingCount, await this.countUnacknowledged(mark));
+    if (isDryRun) status.matched += heldCount;
+    status.until = markText(this.source.definition, { ...mark, count: status.matched });
+    const held = count(heldCount, 'unacknowledged message');
+    if (isDryRun)
+      return heldCount === 0 ? '' : `the count includes ${held}. Such a message is taken only if it returns`;
+    const goneCount = missingCount - heldCount;
+    const gone = `${count(goneCount, 'message')} had left the queue`;
+    return [heldCount > 0 && `clients still hold ${held}`, goneCount > 0 && gone].filter(Boolean).join(', and ');
+  }
+
+  private async countUnacknowledged({ end, ranges }: Mark): Promise<number> {
+    const { selection } = this.request;
+    const question = { type: 'scan', selection, until: null, end, skipCount: 0, bodyBytesMax: 0 } as const;
+    let heldCount = 0;
+    for (let from: Place | null = RUNNING; from?.lane === RUNNING.lane;) {
+      const answer: ScanAnswer = await this.source.ask({ ...question, from, countMax: SLICE_COUNT_MAX });
+      if (!hasFilter(selection) && ranges.length === 0) return answer.runningCount ?? 0;
+      heldCount += this.marked(answer).filter(({ holder }) => holder !== undefined).length;
+      from = answer.next;
+    }
+    return heldCount;
   }
 
   /** Waits for the given time, and for the end of alarms and back-pressure. */

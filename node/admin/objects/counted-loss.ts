@@ -1,9 +1,8 @@
 /**
  * Counts the messages that a purge or a deletion destroys, and checks the caller's guard against that count. A preview
- * shows the same count, and returns its mark for the guard.
+ * shows the same count.
  */
 
-import { hash } from 'node:crypto';
 import { type QueueDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { removalRefusal } from '../../broker/queue/lifecycle/remove-conditions.ts';
@@ -19,7 +18,9 @@ const COLUMNS = [
   'messages_dlx_stranded',
   'consumers',
   'total_published',
-  'total_returned',
+  'messages_scheduled',
+  'last_publish_at',
+  'next_position',
 ];
 
 export interface Loss {
@@ -30,10 +31,6 @@ export interface Loss {
   readonly count: number;
   /** The number of queues whose leader cannot count. */
   readonly unknownCount: number;
-  /** The messages that have arrived so far. A purge spares deliveries, so for it, a returned one arrives again. */
-  readonly arrivedCount: number;
-  /** Names `arrivedCount`, and the leaders that have counted it. */
-  readonly mark: string;
 }
 
 /** @throws UnmetCondition */
@@ -52,12 +49,9 @@ export async function countLoss(view: MetadataView, survey: ClusterSurvey, step:
   const unmet = step.conditions && queues[0] && removalRefusal(queues[0], step.conditions, counts);
   if (unmet) throw unmet;
   const isPurge = step.type === 'purge-queue';
-  const arrivedCount = sumOf(rows, 'total_published') + (isPurge ? sumOf(rows, 'total_returned') : 0);
-  const leaders = queues.map(({ id, epoch, leader }) => [id, epoch, view.get('nodes', leader)?.incarnation]);
-  const mark = hash('sha256', JSON.stringify([arrivedCount, leaders])).slice(0, 16);
   const unknownCount = rows.filter((row) => row['state'] === 'down' || row['total_published'] === null).length;
   const count = isPurge ? counts.ready + deadLetters : sumOf(rows, 'messages') + sumOf(rows, 'messages_dlx_stranded');
-  return { queues, rows, count, unknownCount, arrivedCount, mark };
+  return { queues, rows, count, unknownCount };
 }
 
 /** Returns why the guard forbids the loss, or null. */

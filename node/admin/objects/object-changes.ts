@@ -23,6 +23,7 @@ import { type Actor, type LossGuard, sessionOf } from '../actor.ts';
 import { propose } from '../metadata-proposer.ts';
 import { isRunning } from '../peers/cluster-operations.ts';
 import { sumOf } from './cluster-survey.ts';
+import { parseMark } from './mark.ts';
 import type { ObjectOperations } from './object-operations.ts';
 import type { Destruction, QueueOperations } from './queue-operations.ts';
 
@@ -143,8 +144,13 @@ export class ObjectChanges {
     if (loss === null) return this.last.queues.destroy(step, null);
     // The leader checks again, in the step that destroys the messages. It knows nothing of the exchanges that end with it.
     const { id: queueId = -1, epoch = -1 } = loss.queues[0] ?? {};
+    if (guard.until !== null && step.type === 'purge-queue' && loss.queues[0] !== undefined) {
+      const mark = parseMark(loss.queues[0], guard.until);
+      const countMax = guard.countMax ?? mark.count;
+      return this.last.queues.destroy(step, { queueId, epoch, countMax, arrivedCount: null, mark });
+    }
     const stores = loss.rows.slice(1);
-    const arrivedCount = guard.until === null ? null : loss.arrivedCount - sumOf(stores, 'total_published');
+    const arrivedCount = guard.until === null ? null : sumOf(loss.rows.slice(0, 1), 'total_published');
     const countMax = (guard.countMax ?? loss.count) - sumOf(stores, 'messages');
     return this.last.queues.destroy(step, { queueId, epoch, countMax, arrivedCount });
   }

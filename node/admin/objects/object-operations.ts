@@ -4,6 +4,7 @@
  */
 
 import type { ExchangeDefinition, PolicyDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
+import { hasFeature, needsFeature } from '../../../cluster/metadata/features.ts';
 import { isInternalQueue } from '../../../cluster/metadata/internal-queue.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { AdminRefusal } from '../../base/admin-refusal.ts';
@@ -13,6 +14,7 @@ import type { CopiedVhosts } from '../../broker/topology/copied-vhost.ts';
 import type { LossGuard } from '../actor.ts';
 import { ClusterSurvey } from './cluster-survey.ts';
 import { countLoss, guardProblem, type Loss } from './counted-loss.ts';
+import { parseTime } from './mark.ts';
 import type { ObjectParts } from './object-parts.ts';
 import { byVhostAndName } from './order.ts';
 import type { Destruction } from './queue-operations.ts';
@@ -94,10 +96,18 @@ export class ObjectOperations {
   /** Returns the loss that a guard allows, or null without a guard. @throws AdminRefusal changed */
   async checkLoss(step: Destruction, { countMax, until }: LossGuard): Promise<Loss | null> {
     if (countMax === null && until === null) return null;
+    if (until !== null && !hasFeature(this.declared, 'message_marks'))
+      throw new AdminRefusal('changed', `until ${needsFeature('message_marks')}`);
     const loss = await countLoss(this.declared, this.survey(), step);
     if (loss.unknownCount > 0)
       throw new AdminRefusal('changed', 'the messages cannot be counted, because their node is down');
-    const problem = guardProblem(loss.count, countMax, until !== null && until !== loss.mark);
+    if (until !== null && step.type === 'purge-queue') return loss; // only the leader can count the marked messages
+    const timeMs = until === null ? Infinity : parseTime(until);
+    const problem = guardProblem(
+      loss.count,
+      countMax,
+      loss.rows.some((row) => Number(row['last_publish_at']) > timeMs),
+    );
     if (problem !== null) throw new AdminRefusal('changed', problem);
     return loss;
   }

@@ -11,7 +11,13 @@ export interface ObjectParts {
   readonly metadata: MetadataClient;
   readonly broker: Pick<
     Broker,
-    'topology' | 'connections' | 'nextConnectionId' | 'openDeclaringSession' | 'copiedVhosts' | 'judgeReaders'
+    | 'topology'
+    | 'connections'
+    | 'nextConnectionId'
+    | 'openDeclaringSession'
+    | 'copiedVhosts'
+    | 'judgeReaders'
+    | 'messageTime'
   >;
   readonly finder: QueueFinder;
   readonly rows: LocalTables;

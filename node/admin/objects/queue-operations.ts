@@ -7,6 +7,7 @@ import type { LiveQueue } from '../../broker/queue/live-queue.ts';
 import type { Queue, QueueReplySink, RemoveConditions } from '../../broker/queue/queue.ts';
 import { isStream, type Stream } from '../../broker/stream/stream.ts';
 import { askQueue } from '../../network/consuming/ask-queue.ts';
+import type { Mark } from './mark.ts';
 
 /** Where live queues are found. */
 export interface QueueFinder<Q extends Queue = LiveQueue> {
@@ -26,8 +27,10 @@ export interface LeaderGuard {
   readonly queueId: number;
   readonly epoch: number;
   readonly countMax: number;
-  /** As in `Loss`. Null for any number. */
+  /** For a deletion: the publishes that the queue has had so far. Null for any number. */
   readonly arrivedCount: number | null;
+  /** For a purge: the messages to take. Absent for all. It needs the feature `message_marks`. */
+  readonly mark?: Mark;
 }
 
 const ANSWER_MS_MAX = 30_000;

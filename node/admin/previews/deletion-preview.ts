@@ -18,6 +18,7 @@ import type { Dependent } from '../explain/finding-types.ts';
 import { type Fields, sumOf } from '../objects/cluster-survey.ts';
 import { countLoss, endingExchanges, type Loss } from '../objects/counted-loss.ts';
 import { queuesEndingWith } from '../objects/ended-clients.ts';
+import { MARGIN_MS, markText, separatingTime } from '../objects/mark.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
 import type { Destruction } from '../objects/queue-operations.ts';
 import type { ParameterKey } from '../parameters/stored-parameters.ts';
@@ -36,17 +37,25 @@ export interface DeletionContext extends Comparison {
 
 export async function queueLoss(step: Destruction, context: DeletionContext): Promise<Outcome> {
   const { loss, messages, outcomeOf } = await counted(step, context);
-  const [delayed, dead] = [sumOf(loss.rows, 'messages_delayed'), sumOf(loss.rows, 'messages_dlx')];
+  const [scheduled, dead] = [sumOf(loss.rows, 'messages_scheduled'), sumOf(loss.rows, 'messages_dlx')];
+  const delayed = sumOf(loss.rows, 'messages_delayed') - scheduled;
+  const jobs = scheduled > 0 && note('scheduled', `This includes ${count(scheduled, 'scheduled message')}.`);
   const held = sumOf(loss.rows, 'messages_unacknowledged') + sumOf(loss.rows, 'messages_dlx_stranded') - dead;
   if (step.type === 'purge-queue') {
     return outcomeOf(`${messages} will be lost.`, [
+      jobs,
       delayed > 0 && note('delayed', `This includes ${count(delayed, 'delayed message')}.`),
       dead > 0 && note('dead-letters', `This includes ${count(dead, 'waiting dead letter')}.`),
-      held > 0 && note('kept', `${count(held, 'unacknowledged message')} will remain.`),
+      held > 0 &&
+        note(
+          'kept',
+          `${count(held, 'unacknowledged message')} will remain, unless ${held === 1 ? 'it returns' : 'they return'} first.`,
+        ),
     ]);
   }
   const consumers = sumOf(loss.rows.slice(0, 1), 'consumers');
   return outcomeOf(`${messages} and all bindings will be lost.`, [
+    jobs,
     endingStores(loss, null),
     consumers > 0 && warning('cancelled', `${count(consumers, 'consumer')} will be cancelled.`),
     ...listed(
@@ -219,15 +228,21 @@ function localVhostOf({ source }: TaskStatus): string | null {
 }
 
 /** Counts as the guard does. Without a complete count, the outcome has no mark. */
-async function counted(step: Destruction, { before, survey }: Comparison) {
+async function counted(step: Destruction, { before, survey, objects }: DeletionContext) {
+  const { messageTime } = objects.parts.broker;
+  const time = step.type === 'purge-queue' ? null : await separatingTime(messageTime);
   const loss = await countLoss(before, survey, step);
+  const [timeMs, end] = [messageTime.nowMs() + MARGIN_MS, sumOf(loss.rows, 'next_position')];
+  const mark = String(
+    time ?? loss.queues.map((queue) => markText(queue, { timeMs, end, count: loss.count, ranges: [] })),
+  );
   const isKnown = loss.unknownCount === 0;
   const unknown = `The messages of ${count(loss.unknownCount, 'unavailable queue')} cannot be counted.`;
   const outcomeOf = (summary: string, effects: Outcome['effects']): Outcome => ({
     summary,
     effects: [!isKnown && problem('unknown', unknown), ...effects],
     dropped_messages: loss.count,
-    ...(isKnown && { until: hasFeature(before, 'guarded_positions') ? loss.mark : null }),
+    ...(isKnown && { until: hasFeature(before, 'message_marks') ? mark : null }),
   });
   return { loss, messages: `${isKnown ? '' : 'At least '}${count(loss.count, 'message')}`, outcomeOf };
 }

@@ -131,10 +131,10 @@ function counterOf({ columns }: CounterSpec, measured: Measured, times: SampleTi
   return { ...counter, samples, ...averages(samples) };
 }
 
-function averages(samples: readonly { sample: number; timestamp: number }[]): { avg: number; avgRate: number } {
+function averages(samples: readonly { sample: number; timestamp: number }[]): { avg?: number; avgRate?: number } {
   const newest = samples[0];
   const oldest = samples[samples.length - 1];
-  if (newest === undefined || oldest === undefined) return { avg: 0, avgRate: 0 };
+  if (newest === undefined || oldest === undefined) return {};
   const avg = samples.reduce((total, { sample }) => total + sample, 0) / samples.length;
   const seconds = (newest.timestamp - oldest.timestamp) / 1000;
   return { avg, avgRate: seconds === 0 ? 0 : (newest.sample - oldest.sample) / seconds };

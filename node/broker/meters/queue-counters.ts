@@ -13,10 +13,8 @@ export class QueueCounters {
   ack = 0;
   /** Deliveries that have ended without an acknowledgement. */
   returned = 0;
-  /** Those of them whose message is ready again without the mark `redelivered`. */
-  returnedUnmarked = 0;
-  /** Those of them whose message was rejected, and is not retried. */
-  returnedDead = 0;
+  /** The `MessageTime` of the last publish, or of the leader's start. */
+  lastPublishMs = 0;
   confirm = 0;
   expired = 0;
   deadLettered = 0;

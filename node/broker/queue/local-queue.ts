@@ -107,7 +107,6 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
   readonly released = new ReleasedMessages();
   private readonly capacity = new ConsumerCapacity();
   readonly context: QueueContext;
-  private readonly typeRules: QueueTypeRules;
   readonly dispatcher: Dispatcher;
   /** Created when an operator first looks at the messages. */
   private browser: Browser | null = null;
@@ -118,7 +117,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     this.id = definition.id;
     this.definition = definition;
     this.context = context;
-    this.typeRules = typeRules;
+    this.counters.lastPublishMs = context.messageTime.nowMs();
     const { deliveryBound, clock } = context;
     this.boundPlanner = deliveryBound === undefined ? null : new BoundPlanner(this, deliveryBound, clock.monotonicMs());
     this.contents = new Contents(this, definition, policy, context, typeRules, this.boundPlanner);
@@ -297,6 +296,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     if (this.admit !== null && !message.isRestored && !this.admit(message)) return PublishOutcome.rejected;
     if (!this.isDirty) this.wake();
     this.counters.publish++;
+    this.counters.lastPublishMs = this.contents.timeMs;
     const outcome = this.contents.intake.publish(message, sink, token);
     if (outcome === PublishOutcome.rejected) {
       queueInvariant(this, canRefusePublishes(this.settings), '`canRefusePublishes` names each reason for a refusal');
@@ -323,7 +323,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
       sink.onQueueReply(this, token, { type: 'refused', refusal });
       return;
     }
-    const implicitPrefetch = isInternalQueue(this.definition) ? 0 : this.typeRules.implicitPrefetch;
+    const implicitPrefetch = isInternalQueue(this.definition) ? 0 : this.contents.typeRules.implicitPrefetch;
     const subscription = new QueueConsumer(request, consumer, implicitPrefetch);
     subscription.hadRoomAtMs = this.context.clock.monotonicMs();
     if (!request.isAutoAck) this.unsettled.open(request.holder, subscription, ackTimeoutOf(request, this.settings));
@@ -362,7 +362,7 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     const consumer = this.scheduler.get(holder);
     if (consumer === null) return;
     if (question !== null) this.creditQuestions ??= new CreditQuestions(this, this.dispatcher, this.timers);
-    if (question?.until !== undefined) consumer.limitImplicitly(this.typeRules.implicitPrefetch);
+    if (question?.until !== undefined) consumer.limitImplicitly(this.contents.typeRules.implicitPrefetch);
     this.creditQuestions?.set(consumer, question);
     if (consumer.credit && limit <= consumer.deliveredCount) consumer.hadRoomAtMs = this.context.clock.monotonicMs();
     if (this.scheduler.setLimit(consumer, limit) || question !== null) this.wake();

@@ -381,6 +381,8 @@ export interface ConsumerStatus {
   readonly noCreditMs: number | null;
   /** For how long it has been unable to take a message. Null if it can take one, and absent for a stream. */
   readonly stalledMs?: number | null;
+  /** The time since its last acknowledgement. Null if there is none, or if that has overtaken an unsettled delivery. */
+  readonly progressMs?: number | null;
   readonly unsettled: number;
   /** Age of the oldest unsettled delivery; null if there is none. */
   readonly oldestUnsettledMs: number | null;

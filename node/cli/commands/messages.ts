@@ -1,4 +1,4 @@
-/** The commands that show, copy, move and delete the ready messages of a queue. */
+/** The commands that show, copy, move and delete the waiting messages of a queue. */
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { needsFeature } from '../../../cluster/metadata/features.ts';
@@ -38,16 +38,16 @@ export const messageCommands: readonly CliCommand[] = [
   command({
     name: 'peek_messages',
     usage: `[--vhost <vhost>] <queue> ${SELECTION_USAGE} [--offset <count>] [--truncate <bytes>] [--from <start>]`,
-    summary: 'Shows ready messages of a queue, or messages of a stream, without changing them',
+    summary: 'Shows ready, delayed and scheduled messages of a queue, or messages of a stream, without changing them',
     details:
       '\n--from <start>\n\tonly for a stream: first, last, an offset, an age such as 1h, or a time in ISO 8601 with a zone\n',
     args: 1,
     check: (args, options) => void peekRequest(args, options),
     run: peek,
   }),
-  transferCommand('copy', 'Copies ready messages to a queue or an exchange'),
-  transferCommand('move', 'Moves ready messages to a queue or an exchange, or returns dead letters'),
-  transferCommand('delete', 'Deletes selected ready messages of a queue'),
+  transferCommand('copy', 'Copies waiting messages to a queue or an exchange'),
+  transferCommand('move', 'Moves waiting messages to a queue or an exchange, or returns dead letters'),
+  transferCommand('delete', 'Deletes selected waiting messages of a queue'),
   command({
     name: 'list_transfers',
     usage: '[--vhost <vhost>]',
@@ -125,6 +125,7 @@ async function transfer(context: CommandContext, request: Fields): Promise<void>
     status = current ?? { ...status, state: 'failed', reason: 'the node was restarted' };
   }
   printTransfers(context, ['state'], [status]);
+  if (status['state'] === 'finished' && status['reason']) context.say(`Note: ${textField(status, 'reason')}.`);
   if (request['isDryRun'] === true && status['until']) {
     context.say(`To leave out messages that arrive from now on, add --until ${textField(status, 'until')}`);
   }

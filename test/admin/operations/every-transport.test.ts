@@ -388,13 +388,15 @@ test('the mark of a preview keeps each transport from destroying as many other m
       const scene = await newScene();
       const guarded = async (): Promise<Case> => {
         const { out } = await control(`-p ${scene.v} ${named(one.line!, scene)} --dry-run`);
-        const [, flags, until] = /add (--until (\w+).*)/.exec(out)!;
+        const [, flags, until] = /add (--until (\S+).*)/.exec(out)!;
         return { ...one, http: `${one.http}?until=${until}`, line: `${one.line} ${flags}` };
       };
       const outdated = await guarded();
       for (const _ of numbers(5)) await scene.channel.get('q', { noAck: true });
       await fill(scene.channel, 'q', numbers(4));
-      assert.match((await TRANSPORTS[name](scene, outdated, false)).text, /messages have arrived since the count/);
+      const { isOk, text } = await TRANSPORTS[name](scene, outdated, false);
+      if (one === CASES['purge']) assert.ok(isOk, text);
+      else assert.match(text, /messages have arrived since the count/);
       assert.equal((await totalsOf(scene)).messages, 4);
       const current = await guarded();
       await scene.channel.get('q', { noAck: true });

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { columnOf, layouts } from '../../../node/admin/statistics/layouts.ts';
 import { addMeasured, nothingMeasured, statisticsOf } from '../../../node/admin/statistics/measured.ts';
+import { counterFields } from '../../../node/http/statistics-json.ts';
 
 const LONG = { value: 30, samples: [30, 20, 10, null] };
 const SHORT = { value: 905, samples: [905, 900, null, null] };
@@ -40,4 +41,10 @@ test('the history of all messages includes a node whose release has no column fo
   const { counters } = statisticsOf(layouts.queues, measured, times);
   assert.deepEqual(counters['messages']?.samples, [{ sample: 7, timestamp: 1000 }]);
   assert.deepEqual(counters['messages_delayed']?.samples, []);
+  assert.deepEqual(counterFields(counters)['messages_delayed_details'], {
+    avg: null,
+    avg_rate: null,
+    rate: 0,
+    samples: [],
+  });
 });

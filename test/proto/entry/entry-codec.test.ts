@@ -82,6 +82,7 @@ const items = fc
     deliveryCount: fc.nat({ max: 3 }),
     isRedelivered: fc.boolean(),
     isRepeated: fc.boolean(),
+    origin: fc.option(fc.record({ lane: fc.nat({ max: 255 }), position: number48, arrivedAtMs: number48 })),
     gap: number48,
   })
   .map(({ message, gap, deliveryCount, isRedelivered, isRepeated, ...place }) => {
@@ -92,6 +93,7 @@ const items = fc
     item.isRedelivered = isRedelivered;
     item.isRepeated = isRepeated;
     item.previousGap = gap;
+    item.origin = place.origin && { ...place.origin };
     return item;
   });
 
@@ -121,6 +123,7 @@ function fieldsOf(item: QueuedMessage) {
     ...{ epoch, position, lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs, deliveryCount, previousGap },
     isRedelivered: item.isRedelivered,
     isRepeated: item.isRepeated,
+    origin: item.origin,
     exchange: message.address.exchange,
     routingKey: message.address.routingKey,
     extraRoutingKeys: [...message.extraRoutingKeys],

@@ -426,8 +426,8 @@ export const CLIENT_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a claimed message takes the slot of its group (rule derived-slots)',
-    file: 'node/broker/leadership/leadership.ts',
-    from: 'this.queue.contents?.groups?.claim(item);',
+    file: 'node/broker/queue/local-queue.ts',
+    from: 'this.contents.groups?.claim(item);',
     to: ';',
     by: { lives: 'jobs' },
   },

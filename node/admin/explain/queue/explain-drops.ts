@@ -47,7 +47,7 @@ export function totals({ numbers }: QueueState): Finding | null {
   if (rest > 0) evidence.push(`${rest} not committed yet, or published twice and stored once`);
   else if (rest < 0) evidence.push(`${-rest} counted twice, such as dead letters that are still on their way`);
   const before = recovered > 0 ? `, and ${recovered} ${recovered === 1 ? 'was' : 'were'} there before` : '';
-  const kept = `${ready} ready, ${unsettled} unacknowledged${delayed > 0 ? `, ${delayed} delayed` : ''}`;
+  const kept = `${ready} ready, ${unsettled} unacknowledged${delayed > 0 ? `, ${delayed} delayed or scheduled` : ''}`;
   const text = `${count(published, 'message')} arrived since the leader started${before}: ${kept}.`;
   return note('totals', text, [`${acknowledged} acknowledged`, ...evidence]);
 }

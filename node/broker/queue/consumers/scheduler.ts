@@ -36,7 +36,9 @@ export class QueueConsumer {
   /** The most deliveries that it has acknowledged at once. */
   private largestBatchCount = 0;
   private batchCount = 0;
-  private batchAtMs = 0;
+  /** The `MessageTime` of its last acknowledgement, and when it had got that message (monotonic clock). */
+  acceptedAtMs = 0;
+  acceptedSinceMs = 0;
   /** The remaining credit; null if the consumer does not use credit. */
   credit: number | null;
   /** When the consumer subscribed or last could take a message (monotonic clock). Valid while it cannot. */
@@ -68,9 +70,10 @@ export class QueueConsumer {
   }
 
   /** Counts an acknowledgement. Hot path. @param timeMs the time of this turn */
-  onAccepted(timeMs: number): void {
-    this.batchCount = timeMs === this.batchAtMs ? this.batchCount + 1 : 1;
-    this.batchAtMs = timeMs;
+  onAccepted(timeMs: number, deliveredAtMs: number): void {
+    this.acceptedSinceMs = deliveredAtMs;
+    this.batchCount = timeMs === this.acceptedAtMs ? this.batchCount + 1 : 1;
+    this.acceptedAtMs = timeMs;
     if (this.batchCount > this.largestBatchCount) this.largestBatchCount = this.batchCount;
   }
 

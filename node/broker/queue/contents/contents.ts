@@ -27,6 +27,7 @@ import { FirstContents } from '../lanes/first-contents.ts';
 import { type ContentWaiter, InTransit } from '../lanes/in-transit.ts';
 import { ReadyLanes, SCHEDULED_LANE } from '../lanes/ready-lanes.ts';
 import { Pager } from '../pager/pager.ts';
+import { Sums } from '../pager/sums.ts';
 import { QueueFlow } from '../publishes/flow.ts';
 import { ReadyAfterCommit } from '../publishes/ready-after-commit.ts';
 import { PublishOutcome } from '../queue.ts';
@@ -314,7 +315,7 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
   }
 
   private get copies(): Copies {
-    this.knownCopies ??= new Copies(this, this.queue);
+    this.knownCopies ??= new Copies(this, this.queue, this.context.cluster);
     return this.knownCopies;
   }
 
@@ -362,8 +363,14 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
     this.requeuer.forgetLoop();
     this.deduplication?.forgetKeys();
     const inMemory = this.delayed?.takeAll() ?? [];
-    const onDisk = this.lanes.purge(this.log, inMemory).addAll(this.pendingDeadLetters.purge(inMemory));
+    const onDisk = this.lanes.purge(this.log, inMemory);
     this.groups?.backlog.onPurge();
+    return this.purgeLetters(inMemory, onDisk);
+  }
+
+  /** Removes the waiting dead letters, and settles them together with other purged messages. Returns the number of all. */
+  purgeLetters(inMemory: QueuedMessage[] = [], onDisk = new Sums()): number {
+    onDisk.addAll(this.pendingDeadLetters.purge(inMemory));
     const count = onDisk.count + inMemory.length;
     this.meters.onDrop(this.queue, 'purged', count);
     this.persistent.add(-onDisk.persistentCount, -onDisk.persistentBytes);

@@ -6,6 +6,7 @@ import type { Message } from '../../../../proto/entry/message.ts';
 import { QueuedMessage, StoreState } from '../../../../proto/entry/queued-message.ts';
 import type { QueueLog } from '../../../../storage/messages/message-store.ts';
 import type { ContentsOwner } from '../contents-owner.ts';
+import type { QueueContext } from '../context.ts';
 import type { Deduplication } from '../deduplication/deduplication.ts';
 import { contentOf, type InTransit } from '../lanes/in-transit.ts';
 import { DUE_LANE, laneOf } from '../lanes/ready-lanes.ts';
@@ -27,8 +28,10 @@ export class Copies {
   readonly pending: PendingCopies;
   private readonly contents: CopiesOwner;
   private readonly queue: ContentsOwner;
+  private readonly cluster: QueueContext['cluster'];
 
-  constructor(contents: CopiesOwner, queue: ContentsOwner) {
+  constructor(contents: CopiesOwner, queue: ContentsOwner, cluster: QueueContext['cluster']) {
+    this.cluster = cluster;
     this.contents = contents;
     this.queue = queue;
     this.pending = new PendingCopies(contents.inTransit);
@@ -94,6 +97,9 @@ export class Copies {
     copy.isRedelivered = item.isRedelivered;
     copy.isRepeated = item.isRepeated;
     copy.dueAtMs = item.dueAtMs;
+    if (this.cluster.hasFeature('message_marks')) {
+      copy.origin = item.origin ?? { lane: item.lane, position: item.position, arrivedAtMs: item.arrivedAtMs };
+    }
     return copy;
   }
 

@@ -5,7 +5,6 @@ import { type Holder, RETURNS_PER_TURN_MAX, type Unsettled } from '../consumers/
 import type { Contents } from '../contents/contents.ts';
 import { type Modification, type ReleaseCause, SettleOutcome, type SubscribeRequest } from '../queue.ts';
 import type { ReleasedMessages } from '../requeue/released-messages.ts';
-import { isRejectRetried } from '../requeue/retry-rules.ts';
 import type { Dispatcher } from './dispatcher.ts';
 
 export interface SettlingQueue {
@@ -32,7 +31,7 @@ export function settle(
   if (!queue.isDirty) queue.wake();
   const consumer = held.consumer;
   if (consumer !== null) {
-    if (outcome === SettleOutcome.accept) consumer.onAccepted(queue.contents.timeMs);
+    if (outcome === SettleOutcome.accept) consumer.onAccepted(queue.contents.timeMs, item.deliveredAtMs);
     queue.dispatcher.shareWait?.resume(consumer);
     if (!consumer.isFree) queue.scheduler.update(consumer);
   } else if (held.sink !== null && held.items.size === 0) {
@@ -46,7 +45,6 @@ export function settle(
     if (held.isMover) queue.contents.finishMoved(item);
     else queue.contents.finish(item);
   } else if (outcome === SettleOutcome.reject) {
-    if (!isRejectRetried(queue.contents.settings, change)) queue.counters.returnedDead++;
     queue.contents.requeuer.reject(item, consumer?.request ?? null, change);
   } else {
     const cause = outcome === SettleOutcome.requeue ? 'requeued' : 'restored';
@@ -55,7 +53,6 @@ export function settle(
     if (isLost ? queue.unsettled.isOvertaken(held, position) : held.sink === null) item.isRedelivered = true;
     if (isLost || outcome === SettleOutcome.unsent) queue.contents.lanes.requeue(item);
     else queue.contents.requeuer.giveBack(item, consumer?.request ?? null, cause, change);
-    if (!item.isRedelivered) queue.counters.returnedUnmarked++;
     queue.contents.eviction.limitReturned();
   }
 }

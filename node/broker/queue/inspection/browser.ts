@@ -44,6 +44,8 @@ export interface BrowseRequest {
   readonly countMax: number;
   /** True to leave out the messages that are set aside. */
   readonly isLanesOnly?: boolean;
+  /** How removed messages are counted. The default is `removed`. */
+  readonly dropName?: 'purged';
   /** Chooses the messages of the slice that are removed from the queue. */
   shouldRemove(item: QueuedMessage, message: Message): boolean;
   /**
@@ -167,6 +169,7 @@ export class Browser {
       lane,
       removed.map(({ item }) => item),
     );
+    this.contents.meters.onDrop(this.queue, request.dropName ?? 'removed', removed.length);
     const next = position < request.until ? { lane: lane.lane, position } : this.laneAfter(lane);
     this.answer(request, { messages, next });
   }
@@ -178,7 +181,6 @@ export class Browser {
     if (ready.length > 0) lane.remove(ready);
     contents.removeAside(items.filter(isAside));
     for (const item of ready) contents.finish(item);
-    contents.meters.onDrop(this.queue, 'removed', items.length);
   }
 
   private laneAfter({ lane }: ReadyLane): Place | null {

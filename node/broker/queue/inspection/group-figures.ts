@@ -125,7 +125,7 @@ const RANKS: Readonly<Record<GroupOrder, (listed: ListedGroup) => number>> = {
 
 /** Returns the first groups in an order, then those with the keys in `pinned`, and the number of waiting messages in no group. */
 export function listedGroups(queue: ListedQueue, countMax: number, order: GroupOrder, pinned: ReadonlySet<string>) {
-  const { groups, delayed: aside, waitingCount } = queue.contents;
+  const { groups, delayed: aside } = queue.contents;
   if (groups === null) return { chosen: [], unknownCount: 0 };
   const { byHash, slots, delayed } = groups.table;
   const longestMs = new Map<Group | undefined, number>();
@@ -163,7 +163,8 @@ export function listedGroups(queue: ListedQueue, countMax: number, order: GroupO
   const byRank = (a: ListedGroup, b: ListedGroup): number => rankOf(b) - rankOf(a);
   const largest: ListedGroup[] = [];
   const found: ListedGroup[] = [];
-  let unknownCount = waitingCount;
+  // A scheduled message joins its group when it is due.
+  let unknownCount = queue.contents.total(({ shownAs }) => shownAs === 'ready' || shownAs === 'retry');
   let rankMin = 0;
   const offer = (listed: ListedGroup): void => {
     unknownCount -= listed.waiting;

@@ -7,10 +7,11 @@ import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
 import type { QueueLog } from '../../../../storage/messages/message-store.ts';
 import type { BackupWatch, WatchBudget } from '../contents/backup-watches.ts';
 import type { Contents } from '../contents/contents.ts';
-import { isKept, isUnacknowledged, isWaiting } from '../contents/lists.ts';
+import { isKept, isPurged, isUnacknowledged, isWaiting } from '../contents/lists.ts';
 import type { LogRequest, LogSlice } from '../contents-owner.ts';
 import type { GroupKey } from '../groups/group-key.ts';
 import { SCHEDULED_LANE } from '../lanes/ready-lanes.ts';
+import type { Requeuer } from '../requeue/requeuer.ts';
 import { deliveryTimeOf } from '../schedule/delivery-time.ts';
 import type { Place } from './browser.ts';
 import { isBlocked, oldestStartableMs } from './group-figures.ts';
@@ -67,8 +68,9 @@ export class QueueInspector {
   waitOf(item: QueuedMessage, message: Message) {
     const { contents } = this;
     const retryAtMs = contents.requeuer.isDelayed(item) ? item.dueAtMs : null;
-    const dueAtMs = item.lane === SCHEDULED_LANE ? deliveryTimeOf(message) : retryAtMs;
-    return { dueAtMs, isBlocked: isBlocked(contents, item, message) };
+    const isScheduled = item.lane === SCHEDULED_LANE;
+    const dueAtMs = isScheduled ? deliveryTimeOf(message) : retryAtMs;
+    return { dueAtMs, isScheduled, isBlocked: isBlocked(contents, item, message) };
   }
 
   /** Returns a message that its group has passed, if it is in memory. */
@@ -92,29 +94,47 @@ export class QueueInspector {
     return new Promise((done) => this.contents.queue.browse({ lane, range, done }));
   }
 
-  /**
-   * Makes all retries ready. The lanes come first, because their retries may be set aside meanwhile.
-   * @param visit browses a range of a lane, and returns false if the queue has lost its leader
-   * @returns their number, or null after such a loss
-   */
-  async releaseRetries(
-    visit: (from: Place, until: number, each: (item: QueuedMessage) => void) => Promise<boolean>,
-    pause: () => Promise<void>,
-  ): Promise<number | null> {
+  // Retries
+
+  /** The ranges of the lanes that may have retries which are not set aside yet. */
+  get rangesWithRetries(): { readonly from: Place; readonly until: number }[] {
+    const { lanes, requeuer } = this.contents;
+    return lanes.all().map(({ lane, arrivals }) => ({
+      from: { lane, position: arrivals.firstPosition },
+      until: requeuer.delayedBelow(lane),
+    }));
+  }
+
+  get requeuer(): Pick<Requeuer, 'release' | 'releaseAll' | 'onStoredReleased'> {
+    return this.contents.requeuer;
+  }
+
+  get retries(): { readonly count: number; readonly isReleasing: boolean } | null {
+    return this.contents.delayed;
+  }
+
+  // Purges that leave later messages
+
+  get purgeableCount(): number {
+    return this.contents.total(isPurged);
+  }
+
+  /** Counts the dead letters that a purge takes. They leave together, so it is null unless all of them are chosen. */
+  countLetters(end: number, isChosen: (item: QueuedMessage) => boolean): number | null {
     const { contents } = this;
-    const { requeuer } = contents;
-    let count = 0;
-    for (const { lane, arrivals } of contents.lanes.all()) {
-      const from = { lane, position: arrivals.firstPosition };
-      if (!(await visit(from, requeuer.delayedBelow(lane), (item) => requeuer.release(item) && count++))) return null;
-    }
-    if (contents.queue.isDeleted) return null;
-    count += contents.total((row) => row.shownAs === 'retry');
-    requeuer.releaseAll();
-    contents.queue.wake();
-    while (contents.delayed?.isReleasing === true) await pause();
-    requeuer.onStoredReleased();
-    return count;
+    const count = contents.total((row) => isPurged(row) && !isWaiting(row));
+    const areChosen = () => contents.inMemory((row) => !row.holdsKey).every(isChosen);
+    return count === 0 || (contents.inTransit.heldEnd <= end && areChosen()) ? count : null;
+  }
+
+  /** Returns their number without the stranded ones, which clients do not count. */
+  purgeLetters(): number {
+    const unseenCount = this.contents.pendingDeadLetters.stranded.count;
+    return this.contents.purgeLetters() - unseenCount;
+  }
+
+  get isPurging(): boolean {
+    return this.contents.isPurging;
   }
 
   // Backups

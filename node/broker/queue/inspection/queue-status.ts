@@ -152,6 +152,7 @@ export function consumersOf(queue: QueueParts, nowMs: number, messageTimeMs: num
     const isChannelFull = consumer.watch !== null && consumer.credit === 0;
     const isStalled = !consumer.canTake || (consumer.unsettledCount > 0 && queue.dispatcher.throttle?.isFull === true);
     const sinceRoomMs = Math.max(0, Math.round(nowMs - consumer.hadRoomAtMs));
+    const isInOrder = consumer.acceptedAtMs > 0 && consumer.acceptedSinceMs <= heldSinceMs;
     statuses.push({
       holder,
       consumerTag,
@@ -164,6 +165,7 @@ export function consumersOf(queue: QueueParts, nowMs: number, messageTimeMs: num
       noCreditMs: credit === 0 ? sinceRoomMs : null,
       // Under a global prefetch, a consumer gets no credit until a message waits for it.
       stalledMs: isStalled ? Math.min(sinceRoomMs, isChannelFull ? waitedMs : Infinity) : null,
+      progressMs: isInOrder ? messageTimeMs - consumer.acceptedAtMs : null,
       unsettled: consumer.unsettledCount,
       oldestUnsettledMs: heldSinceMs === 0 ? null : Math.max(0, Math.round(nowMs - heldSinceMs)),
       ackTimeoutMs: held?.timeoutMs ?? 0,

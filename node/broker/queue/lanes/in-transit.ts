@@ -94,6 +94,11 @@ export class InTransit extends SparseList {
     this.held.add(position, position);
   }
 
+  /** No held message is at or after this position. */
+  get heldEnd(): number {
+    return this.held === null || this.held.isEmpty ? 0 : this.held.last(this.held.rangeCount - 1) + 1;
+  }
+
   /** Returns whether some message that is not held meets a condition. */
   someUnderWay(isMet: (item: QueuedMessage) => boolean): boolean {
     for (const item of this.values()) if (this.keepsObject(item) && isMet(item)) return true;

@@ -84,6 +84,7 @@ function copyOf(item: QueuedMessage): QueuedMessage {
   const copy = new QueuedMessage(epoch, position, message, lane, false, bodyBytes, arrivedAtMs, expiresAtMs);
   copy.deliveryCount = item.deliveryCount;
   copy.failedCount = item.failedCount;
+  copy.origin = item.origin;
   copy.dueAtMs = item.dueAtMs;
   copy.death = item.death;
   copy.isRedelivered = item.isRedelivered;

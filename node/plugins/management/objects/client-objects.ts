@@ -27,7 +27,7 @@ const CONNECTION_COLUMNS = Object.keys(connectionColumns.columns).filter(
 );
 const CHANNEL_COLUMNS = Object.keys(channelColumns.columns).filter((name) => name !== 'pid' && name !== 'connection');
 const CONSUMER_COLUMNS = Object.keys(consumerColumns.columns).filter(
-  (name) => name !== 'user' && name !== 'connection' && name !== 'stalled_ms',
+  (name) => !['user', 'connection', 'stalled_ms', 'progress_ms'].includes(name),
 );
 
 /** Returns the connections or channels of the cluster, sorted. @param connection only this one, or its channels */

@@ -108,7 +108,7 @@ const STATISTICS_KEYS: readonly QueueKey[] = [
 /** Keys that RabbitMQ does not have. A response has them only if the request names them. */
 const ADDITIONAL_KEYS = [
   ...['condition', 'oldest_ready_ms', 'effective_settings', 'replicas', 'sync_stopped'],
-  ...['paused', 'held_by', 'message_groups', 'message_bytes_delayed'],
+  ...['paused', 'held_by', 'message_groups', 'message_bytes_delayed', 'messages_scheduled'],
   ...['drops', 'total_dead_letters_lost', 'messages_dlx'],
 ].map(reported);
 

@@ -116,7 +116,7 @@ function shortText(what: string, text: string): string {
 
 export const LOSS_PARAMETER = {
   'max-messages': 'Answers 412 and changes nothing if more messages would be lost.',
-  until: 'The field until of a preview. Answers 412 and changes nothing if messages have arrived since then.',
+  until: 'The field until of a preview. A purge leaves later messages. A deletion answers 412 if there are any.',
 };
 
 /** Reads `LOSS_PARAMETER`. @throws ApiError 400 */

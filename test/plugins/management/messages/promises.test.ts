@@ -1,12 +1,17 @@
 /** The cases of `promises.ts` on one node, and a publisher that takes the room of a move at the worst moment. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { testLists } from './lists.ts';
 import { testPromises } from './promises.ts';
 import { fill, numbers, peekTexts, startWithChannel, transfer } from './support.ts';
 
 test('actions do what they promise', async (context) => {
   const started = await startWithChannel(context);
   await testPromises(context, { ...started, otherApi: started.api });
+});
+
+test('each operation with a message in each list', async (context) => {
+  await testLists(context, await startWithChannel(context));
 });
 
 test('a copy that a full queue refuses is no dead letter, and is counted for the queues that keep it', async (context) => {
@@ -46,12 +51,15 @@ test('the leader counts in the same step in which it purges or deletes, and runs
   await channel.assertQueue('q');
   const { id: queueId, epoch } = [...admin.objects.declared.rows('queues')].find(({ name }) => name === 'q')!;
   await channel.assertQueue('s', { arguments: { 'x-queue-type': 'stream' } });
-  const stale = [{ messages: 0, messages_unacknowledged: 0, total_published: 0, total_returned: 0 }];
+  const stale = [{ messages: 0, messages_unacknowledged: 0, total_published: 0 }];
   const survey = context.mock.method(admin.objects, 'survey', () => ({ queues: async () => stale, silentNodes: [] }));
   for (const name of ['q', 's']) await fill(channel, name, numbers(2));
   for (const path of ['q/contents', 'q', 's']) {
     const { until } = await api.ok('GET', `/api/preview/queues/%2F/${path}?delete=true`);
-    for (const guard of ['max-messages=1', `max-messages=2&until=${until}`]) {
+    for (const guard of [
+      'max-messages=1',
+      path === 'q/contents' ? 'max-messages=0' : `max-messages=2&until=${until}`,
+    ]) {
       const { status, json } = await api.request('DELETE', `/api/queues/%2F/${path}?${guard}`);
       assert.deepEqual([status, json.error], [412, 'changed'], `${path}?${guard}`);
     }

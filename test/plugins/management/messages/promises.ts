@@ -94,61 +94,78 @@ export async function testPromises(context: TestContext, { api, otherApi, channe
     assert.deepEqual(await early('first'), ['0', '3', '4', '5', '6', '7']);
   });
 
-  await context.test('a deletion leaves the deliveries that its dry run has not counted, and only these', async () => {
-    for (const [index, selection] of [{ filter: { body: 'job' } }, { count: 1000 }, { count: 600 }].entries()) {
-      const queue = `running${index}`;
-      await channel.assertQueue(queue, { arguments: { 'x-message-group-by': 'header:group' } });
-      await fill(channel, queue, Array(900).fill('job'), (i) => ({ headers: { group: `${Math.floor(i / 3)}` } }));
-      const held: GetMessage[] = [];
-      for (const _ of numbers(300)) held.push((await channel.get(queue)) as GetMessage);
-      const { matched, until } = await transfer(api, 'delete', queue, { ...selection, dry_run: true });
-      for (const message of held) channel.nack(message);
-      await eventually(900, async () => (await channel.checkQueue(queue)).messageCount);
-      const { state, removed } = await transfer(api, 'delete', queue, { ...selection, until });
-      assert.deepEqual([matched, state, removed], [600, 'finished', 600]);
-      assert.ok((await api.ok('GET', messagesPath(queue))).items.every((it: Json) => it.redelivered));
-    }
-  });
-
   await context.test(
-    'a deletion fails if it cannot tell counted messages from those that have returned since',
+    'a deletion takes the counted jobs that have failed since, and names those that are running',
     async () => {
-      for (const [index, selection] of [{ filter: { body: 'job' } }, { count: 1000 }, { count: 2 }].entries()) {
-        const queue = `returned${index}`;
-        await declare(queue, 0);
-        await fill(channel, queue, ['job 0', 'job 1', 'job 2', 'job 3']);
+      for (const [index, selection] of [{ filter: { body: 'job' } }, { count: 1000 }].entries()) {
+        const queue = `running${index}`;
+        await channel.assertQueue(queue, { arguments: { 'x-message-group-by': 'header:group' } });
+        await fill(channel, queue, Array(600).fill('job'), (i) => ({ headers: { group: `${Math.floor(i / 3)}` } }));
         const held: GetMessage[] = [];
-        for (const _ of numbers(4)) held.push((await channel.get(queue)) as GetMessage);
-        for (const at of [0, 2]) channel.nack(held[at]!);
-        await eventually(2, async () => (await early(queue)).length);
-        const count = (chosen: object) => transfer(api, 'delete', queue, { ...chosen, dry_run: true });
-        const named = { ids: [(await api.ok('GET', messagesPath(queue))).items[0].id] };
-        const [{ matched, until }, ofNamed] = [await count(selection), await count(named)];
-        for (const at of [1, 3]) channel.nack(held[at]!);
-        await eventually(4, async () => (await early(queue)).length);
-        const { state, reason, removed } = await transfer(api, 'delete', queue, { ...selection, until });
-        assert.deepEqual([matched, state, removed], [2, 'failed', 0]);
-        assert.match(reason, /count again/);
-        await transfer(api, 'delete', queue, { ...named, until: ofNamed.until });
-        assert.deepEqual(await early(queue), ['job 1', 'job 2', 'job 3']);
-        const again = await count(selection);
-        assert.equal(
-          (await transfer(api, 'delete', queue, { ...selection, until: again.until })).removed,
-          again.matched,
+        for (const _ of numbers(10)) held.push((await channel.get(queue)) as GetMessage);
+        const { matched, reason: note, until } = await transfer(api, 'delete', queue, { ...selection, dry_run: true });
+        assert.deepEqual(
+          [matched, note],
+          [600, 'the count includes 10 unacknowledged messages. Such a message is taken only if it returns'],
         );
+        await fill(channel, queue, ['a later job']);
+        for (const message of held.slice(3)) channel.nack(message);
+        channel.ack(held[0]!);
+        await eventually(598, async () => (await channel.checkQueue(queue)).messageCount);
+        const { state, removed, reason } = await transfer(api, 'delete', queue, { ...selection, until });
+        const left = 'clients still hold 2 unacknowledged messages, and 1 message had left the queue';
+        assert.deepEqual([state, removed, reason, await early(queue)], ['finished', 597, left, ['a later job']]);
       }
     },
   );
 
-  await context.test('a purge does not take the deliveries that its preview has spared', async () => {
-    const path = 'queues/%2F/spared/contents';
-    await declare('spared', 2);
-    const held = await channel.get('spared');
-    const { until } = await otherApi.ok('GET', `/api/preview/${path}?delete=true`);
-    await channel.get('spared', { noAck: true });
+  await context.test('a deletion finds a selected job that has become due, or was requeued at the tail', async () => {
+    await declare('moved', 1, { 'x-queue-type': 'quorum' });
+    await fill(channel, 'moved', ['job'], () => ({ headers: { 'x-opt-delivery-time': Date.now() + 1000 } }));
+    const ids = (await api.ok('GET', messagesPath('moved'))).items.map(({ id }: Json) => id);
+    const { matched, until } = await transfer(api, 'delete', 'moved', { ids, dry_run: true });
+    channel.nack((await channel.get('moved')) as GetMessage);
+    await fill(channel, 'moved', [LATE]);
+    await eventually([3, false, true], async () => {
+      const items: Json[] = (await api.ok('GET', messagesPath('moved'))).items;
+      return [items.length, items.some((it) => it.scheduled), items.some((it) => it.redelivered)];
+    });
+    const { removed } = await transfer(api, 'delete', 'moved', { ids, count: matched, until });
+    assert.deepEqual([removed, await peekTexts(api, 'moved')], [2, [LATE]]);
+  });
+
+  await context.test('a purge takes the counted messages while a publisher runs', async () => {
+    for (const type of ['classic', 'quorum']) {
+      const path = `queues/%2F/busy.${type}/contents`;
+      await declare(`busy.${type}`, 600, { 'x-queue-type': type });
+      let counted = 0;
+      const late = await whilePublishing(`busy.${type}`, async () => {
+        const { until, dropped_messages: count } = await otherApi.ok('GET', `/api/preview/${path}?delete=true`);
+        counted = count;
+        await fill(channel, `busy.${type}`, ['after']);
+        await api.ok('DELETE', `/api/${path}?until=${until}&max-messages=${count}`);
+      });
+      assert.deepEqual(await early(`busy.${type}`), ['after']);
+      assert.equal((await channel.checkQueue(`busy.${type}`)).messageCount, 600 + late + 1 - counted);
+    }
+  });
+
+  await context.test('a purge takes more than its preview has counted only if the request allows that', async () => {
+    const path = 'queues/%2F/returned/contents';
+    await declare('returned', 2);
+    const held = await channel.get('returned');
+    const { until, effects } = await otherApi.ok('GET', `/api/preview/${path}?delete=true`);
+    assert.equal(effects[0].sentence, '1 unacknowledged message will remain, unless it returns first.');
     channel.nack(held as GetMessage);
-    await eventually(['0'], () => early('spared'));
-    assert.equal((await api.request('DELETE', `/api/${path}?until=${until}&max-messages=1`)).status, 412);
+    await eventually(['0', '1'], () => early('returned'));
+    const statusOf = async (query: string) => (await api.request('DELETE', `/api/${path}?${query}`)).status;
+    assert.equal(await statusOf(`until=${until}`), 412);
+    await fill(channel, 'returned', [LATE]);
+    assert.equal(await statusOf(`until=${until}`), 412);
+    for (const other of ['', '0123456789abcdef', '1-0-2_2.ab.0.0', '99999999999999'])
+      assert.ok((await statusOf(`until=${other}`)) >= 400, other);
+    assert.equal(await statusOf(`until=${until}&max-messages=2`), 204);
+    assert.deepEqual(await peekTexts(api, 'returned'), [LATE]);
   });
 
   await context.test('the mark of a preview guards the deletion of each type of queue', async () => {

@@ -1,13 +1,9 @@
 /** Copy, move and delete over HTTP, on one node. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import type { Message } from 'amqplib';
 import { KEPT_COUNT_MAX, RUNNING_COUNT_MAX } from '../../../../node/admin/messages/transfers.ts';
-import { SettleOutcome } from '../../../../node/broker/queue/queue.ts';
 import type { StartNodeOptions } from '../../../../node/index.ts';
-import { FakeConsumer, SUBSCRIBE_DEFAULTS } from '../../../support/queues/test-bench.ts';
 import { temporaryFolder } from '../../../support/temporary-folder.ts';
-import { waitFor } from '../../../support/wait-for.ts';
 import {
   addUser,
   drain,
@@ -23,11 +19,6 @@ import {
 } from './support.ts';
 
 const target = { queue: 'to' };
-const RETRIED_REJECTS = {
-  'x-delayed-retry-type': 'all',
-  'x-delayed-retry-min': 3_600_000,
-  'x-delayed-retry-rejected': true,
-};
 const PATH = messagesPath('from');
 
 async function start(context: TestContext, count: number, options: StartNodeOptions = {}) {
@@ -176,36 +167,3 @@ test('transfers wait during an alarm and can be cancelled; their number is limit
   for (const _ of numbers(KEPT_COUNT_MAX)) await transfer(api, 'delete', 'from', { ids: [] });
   assert.equal((await api.ok('GET', '/api/transfers/%2F')).length, KEPT_COUNT_MAX);
 });
-
-test('a deletion leaves an uncounted message that has returned without the mark of a redelivery', async (context) => {
-  const { api, parts } = await start(context, 3);
-  const { broker } = parts;
-  const { queue } = broker.topology.vhosts.get('/')!.queues.get('from')!;
-  const [consumer, holder, unheard] = [new FakeConsumer(), broker.nextHolderId(), { onQueueReply() {} }];
-  queue.subscribe({ ...SUBSCRIBE_DEFAULTS, holder, prefetch: 1 }, consumer, unheard, 1);
-  await waitFor(() => consumer.deliveries.length > 0);
-  const { matched, until } = await transfer(api, 'delete', 'from', { count: 3, dry_run: true });
-  const { epoch, position } = consumer.deliveries[0]!;
-  queue.cancel(holder, unheard, 2);
-  queue.settle(holder, epoch, position, SettleOutcome.unsent);
-  const { state } = await transfer(api, 'delete', 'from', { count: 3, until });
-  assert.deepEqual([matched, state, await peekTexts(api, 'from')], [2, 'failed', numbers(3)]);
-});
-
-for (const [what, retry, expected] of [
-  ['removes its message does not fail', {}, ['finished', 2]],
-  ['returns its message fails', RETRIED_REJECTS, ['failed', 0]],
-] as const) {
-  test(`a reject that ${what} a marked deletion of redelivered messages`, async (context) => {
-    const { api, channel } = await start(context, 0);
-    await channel.assertQueue('jobs', { arguments: retry });
-    await fill(channel, 'jobs', numbers(3));
-    const held = await channel.get('jobs');
-    await api.ok('POST', '/api/queues/%2F/jobs/get', { count: 2, ackmode: 'ack_requeue_true', encoding: 'auto' });
-    const { until } = await transfer(api, 'delete', 'jobs', { count: 3, dry_run: true });
-    channel.reject(held as Message, false);
-    await channel.checkQueue('jobs');
-    const { state, removed } = await transfer(api, 'delete', 'jobs', { count: 3, until });
-    assert.deepEqual([state, removed], expected);
-  });
-}

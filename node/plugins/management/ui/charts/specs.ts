@@ -31,7 +31,7 @@ export function backlog(totals: Counted): ChartSpec {
   const lines = [
     without(levelLine(totals, 'messages_ready', ready), levelLine(totals, 'messages_in_streams', ready)),
     levelLine(totals, 'messages_unacknowledged', { label: 'Unacknowledged', color: 'unacked', stroke: 'dashed' }),
-    levelLine(totals, 'messages_delayed', { label: 'Delayed', color: 'ready', stroke: 'dotted', isMinor: true }),
+    levelLine(totals, 'messages_delayed', { label: 'Due later', color: 'ready', stroke: 'dotted', isMinor: true }),
   ];
   return { title: 'Queued messages', format: formatCount, lines };
 }

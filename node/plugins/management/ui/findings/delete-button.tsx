@@ -1,7 +1,7 @@
 /**
  * The button that purges or deletes objects after their previews. The node refuses to destroy other messages than those
- * that a preview has counted. The dialog then says what has happened to each object, and counts the rest again. It also
- * offers to include further messages, because a publisher may never pause.
+ * that a preview has counted. The dialog then says what has happened to each object, and counts the rest again. A purge
+ * leaves later messages, and a deletion fails because of them. So the dialog offers to include them.
  */
 
 import { signal } from '@preact/signals';
@@ -37,6 +37,8 @@ interface Deletion extends Pick<ButtonProps, 'kind' | 'refusal'> {
 }
 
 const DONE = { Delete: 'deleted', Clear: 'cleared', Purge: 'purged' } as const;
+/** A purge also takes the unacknowledged messages that its preview has named, if they return. */
+const ALL_MARKED = 10 ** 14;
 export const INCLUDE_NEWER = 'Include messages that arrive until I confirm';
 
 export function DeleteButton(deletion: Deletion) {
@@ -64,7 +66,8 @@ async function ask(deletion: Deletion, all: readonly Target[], results: readonly
   const run = async (): Promise<unknown> => {
     for (const [i, outcome] of outcomes.entries()) {
       if (outcome.status === 'rejected') continue;
-      const { until, dropped_messages: countMax } = outcome.value.preview ?? {};
+      const { until, dropped_messages: counted } = outcome.value.preview ?? {};
+      const countMax = verb === 'Purge' && until ? ALL_MARKED : counted;
       const guard = until === undefined || includesNew.value ? {} : { 'max-messages': countMax, until };
       failures[i] = await request('DELETE', withQuery(all[i]!.path, guard)).then(
         () => null,
@@ -108,7 +111,7 @@ async function ask(deletion: Deletion, all: readonly Target[], results: readonly
       <>
         {results.length > 0 && <ul class="targets results">{results}</ul>}
         <ul class="targets">{questions}</ul>
-        {results.length > 0 && <CheckField label={INCLUDE_NEWER} value={includesNew} />}
+        {(results.length > 0 || isCounted) && <CheckField label={INCLUDE_NEWER} value={includesNew} />}
       </>
     ),
     get button() {

@@ -62,24 +62,16 @@ const DETAILS: readonly Column<Binding>[] = [
             <Name text={binding.routing_key} />
           </code>
         )}
-        <Pairs of={binding.arguments} />
-      </>
-    ),
-  },
-  {
-    title: 'User',
-    isWrapped: true,
-    cell: ({ user, suspended }) => (
-      <>
-        {user && <Name text={user} />}{' '}
-        {suspended && (
-          <Badge tone="warn" title="It routes nothing, because a topic permission of this user refuses its key.">
+        <Pairs of={binding.arguments} />{' '}
+        {binding.suspended && (
+          <Badge tone="warn" title="It routes nothing, because a topic permission of its user refuses its key.">
             suspended
           </Badge>
         )}
       </>
     ),
   },
+  { title: 'User', isWrapped: true, priority: 2, cell: ({ user }) => user && <Name text={user} /> },
   {
     title: 'Actions',
     isTitleHidden: true,

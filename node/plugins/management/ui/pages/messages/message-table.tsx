@@ -23,8 +23,9 @@ const HISTORY: Column<PeekedMessage> = { title: 'History', priority: 3, cell: hi
 /** These two are shown only if a message of the page has a value. */
 const WAIT: Column<PeekedMessage> = {
   title: 'Waits for',
-  cell: ({ due_at, blocked, unacknowledged: holder }) => {
-    if (!holder) return due_at ? `Retry at ${formatTime(due_at)}` : blocked && 'Its group';
+  cell: ({ due_at, scheduled, blocked, unacknowledged: holder }) => {
+    if (!holder)
+      return due_at ? `${scheduled ? 'Scheduled for' : 'Retry at'} ${formatTime(due_at)}` : blocked && 'Its group';
     const client = holder.consumer_tag === null ? 'basic.get' : `${holder.consumer_tag} (${holder.connection})`;
     return `Ack of ${client}, for ${formatDuration(holder.held_ms)}`;
   },

@@ -10,6 +10,7 @@ import { Empty, ErrorText, Section } from '../../components/page.tsx';
 import { refusalOf } from '../../findings/permissions.ts';
 import { formatCount, plural, sh } from '../../format.ts';
 import { QueueFrame } from '../queues/queue-frame.tsx';
+import { retriesOf, scheduledHref } from '../queues/retry.tsx';
 import type { QueueDetails } from '../queues/types.ts';
 import { deathsOf } from './deaths.ts';
 import { GetMessages } from './get-messages.tsx';
@@ -56,7 +57,7 @@ function Browser({ call, filter, counts, ...source }: BrowserProps) {
     selection.value = [];
   }, [filterKey]);
 
-  const { scope, words } = scopeOf(selection.value, filter);
+  const { scope, words } = scopeOf(selection.value, filter, counts);
   const unclear = selection.value.length > 0 || isSubmitted(fields) ? '' : 'Choose Search first, to apply the filter.';
   const onStart = (): void => {
     selection.value = [];
@@ -125,10 +126,18 @@ function StreamSummary({ messages, first_offset: first, committed_offset: last }
 }
 
 /** Returns the messages that an action applies to: the selected ones, or else all that match the filter. */
-function scopeOf(ids: readonly string[], filter: Filter): { readonly scope: Scope; readonly words: string } {
+function scopeOf(
+  ids: readonly string[],
+  filter: Filter,
+  counts: QueueDetails,
+): { readonly scope: Scope; readonly words: string } {
   if (ids.length > 0) return { scope: { ids }, words: 'the selected messages' };
   if (hasConditions(filter)) return { scope: { filter: transferFilter(filter) }, words: 'all matching messages' };
-  return { scope: {}, words: 'all ready messages' };
+  const kinds = ['ready', retriesOf(counts) > 0 && 'delayed', Boolean(counts.messages_scheduled) && 'scheduled'];
+  return {
+    scope: {},
+    words: `all ${new Intl.ListFormat('en-GB').format(kinds.filter((kind) => kind !== false))} messages`,
+  };
 }
 
 interface SummaryProps extends Pick<BrowserProps, 'filter' | 'counts'> {
@@ -147,7 +156,8 @@ function Summary({ peek, filter, counts, selection }: SummaryProps) {
       </>
     );
   }
-  const { messages_ready: ready, messages_unacknowledged: unacknowledged = 0, messages_delayed: delayed = 0 } = counts;
+  const { messages_ready: ready, messages_unacknowledged: unacknowledged = 0, messages_scheduled: scheduled } = counts;
+  const delayed = retriesOf(counts);
   if (ready === undefined || peek.error !== null) return null;
   const isComplete = !peek.isSearching && peek.next === null && queryValue('cursor') === '';
   const hasRunning = unacknowledged > 0 && hasConditions(filter);
@@ -158,6 +168,12 @@ function Summary({ peek, filter, counts, selection }: SummaryProps) {
         {hasConditions(filter) && `${matches} in `}
         {plural(ready, 'ready message')}
         {delayed > 0 && ` and ${formatCount(delayed)} delayed`}
+        {Boolean(scheduled) && (
+          <>
+            {' '}
+            and <a href={scheduledHref(counts)}>{formatCount(scheduled)} scheduled</a>
+          </>
+        )}
         {hasRunning && ` and ${formatCount(unacknowledged)} unacknowledged`}
       </b>
       <span class="dim">

@@ -85,6 +85,7 @@ export function TransferForm({ vhost, queue, verb, scope, hasConsumers, onStart 
             <b>{plural(total, 'message')}</b> {effect}
           </>
         )}
+        {counted?.reason && ` Note: ${counted.reason}.`}
         {unroutable > 0 && ` ${plural(unroutable, 'message')} without an existing queue of origin will stay here.`}
       </p>
       {readdressed > 0 && (

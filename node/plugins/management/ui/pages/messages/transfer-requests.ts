@@ -16,7 +16,7 @@ export interface CountQuestion extends QueueProps {
   readonly isToOrigin: boolean;
 }
 
-export type Counted = Pick<Transfer, 'matched' | 'unroutable' | 'readdressed' | 'until'>;
+export type Counted = Pick<Transfer, 'matched' | 'unroutable' | 'readdressed' | 'until' | 'reason'>;
 
 /** Progress does not follow the refresh interval, because the user is waiting for it. */
 const PROGRESS_MS = 500;

@@ -32,6 +32,7 @@ export interface PeekedMessage extends Message {
     readonly held_ms: number;
   };
   readonly due_at?: number | null;
+  readonly scheduled?: true;
   readonly blocked?: boolean;
 }
 

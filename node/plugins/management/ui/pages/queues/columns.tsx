@@ -50,7 +50,7 @@ export const queueColumns: readonly Column<Queue>[] = [
   },
   summed('Ready', 'messages_ready'),
   summed('Unacked', 'messages_unacknowledged', { priority: 2 }),
-  summed('Delayed', 'messages_delayed', { priority: 3 }),
+  summed('Due later', 'messages_delayed', { priority: 3 }),
   summed('Blocked', 'messages_blocked', OPTIONAL),
   summed('Letters waiting', 'messages_dlx', OPTIONAL),
   summed('Letters dropped', 'total_dead_letters_lost', OPTIONAL),

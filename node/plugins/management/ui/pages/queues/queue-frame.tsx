@@ -12,11 +12,11 @@ import { PublishForm } from '../exchanges/publish-form.tsx';
 import { flagsOf } from './labels.tsx';
 import { PauseButton } from './pause.tsx';
 import { RemovalButtons } from './removal.tsx';
-import { RetryButton } from './retry.tsx';
+import { RetryButton, retriesOf } from './retry.tsx';
 import type { QueueDetails, QueueName } from './types.ts';
 
 const FIELDS =
-  'name,vhost,type,state,paused,durable,auto_delete,exclusive,messages,messages_ready,messages_unacknowledged,messages_delayed,consumers';
+  'name,vhost,type,state,paused,durable,auto_delete,exclusive,messages,messages_ready,messages_unacknowledged,messages_delayed,messages_scheduled,consumers';
 
 interface QueueFrameProps extends QueueName {
   readonly api: string;
@@ -47,7 +47,7 @@ export function QueueFrame({ vhost, name, api, command, fields = [], query, chil
       <DialogButton text="Publish" title="Publish a message" isWide refusal={refusalOf('write', vhost, 'exchange', '')}>
         <PublishForm vhost={vhost} queue={name} />
       </DialogButton>
-      {Boolean(queue.data.messages_delayed) && <RetryButton vhost={vhost} name={name} />}
+      {retriesOf(queue.data) > 0 && <RetryButton vhost={vhost} name={name} />}
       {queue.data.type !== 'stream' && <PauseButton queue={queue.data} />}
       <RemovalButtons queues={[queue.data]} onDeleted={() => navigate('#/queues')} />
     </>

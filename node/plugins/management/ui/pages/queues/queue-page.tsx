@@ -17,6 +17,7 @@ import { formatShare, QueueState } from './labels.tsx';
 import { MessageFlow } from './message-flow.tsx';
 import { QueueFrame } from './queue-frame.tsx';
 import { Replicas } from './replicas.tsx';
+import { retriesOf, scheduledHref } from './retry.tsx';
 import { Settings } from './settings.tsx';
 import type { QueueDetails, QueueName } from './types.ts';
 
@@ -24,7 +25,7 @@ import type { QueueDetails, QueueName } from './types.ts';
 const PARTS = [
   ['Ready', '_ready'],
   ['Unacknowledged', '_unacknowledged'],
-  ['Delayed', '_delayed'],
+  ['Due later', '_delayed'],
   ['Total', ''],
   ['Persistent', '_persistent'],
   ['In memory', '_ram'],
@@ -123,7 +124,11 @@ function queueFigures(queue: QueueDetails): readonly Fact[] {
     ['Blocked by their group', queue.messages_blocked ? formatCount(queue.messages_blocked) : null],
     ['Unacknowledged', <Count value={queue.messages_unacknowledged} />],
     ['Groups in progress', queue.message_groups ? formatCount(queue.message_groups) : null],
-    ['Delayed', queue.messages_delayed ? formatCount(queue.messages_delayed) : null],
+    ['Waiting for a retry', retriesOf(queue) > 0 && formatCount(retriesOf(queue))],
+    [
+      'Scheduled',
+      queue.messages_scheduled ? <a href={scheduledHref(queue)}>{formatCount(queue.messages_scheduled)}</a> : null,
+    ],
     ['Next due', queue.next_delayed_at ? formatTime(queue.next_delayed_at) : null],
     ['Duplicates refused', queue.drops?.duplicate ? formatCount(queue.drops.duplicate) : null],
     ['Oldest ready message', formatDuration(queue.oldest_ready_ms)],

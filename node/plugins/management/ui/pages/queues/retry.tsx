@@ -1,11 +1,22 @@
 /** The button that makes the retries of a queue due now. It asks first, because a failed retry uses up a delivery. */
-import { api, path } from '../../api/client.ts';
+import { href } from '../../address.ts';
+import { api, path, withQuery } from '../../api/client.ts';
 import { Button } from '../../components/buttons.tsx';
 import { confirmAction } from '../../components/dialog.tsx';
 import { toast } from '../../components/toast.tsx';
 import { refusalOf } from '../../findings/permissions.ts';
 import { plural } from '../../format.ts';
-import type { QueueName } from './types.ts';
+import type { QueueDetails, QueueName } from './types.ts';
+
+/** `messages_delayed` includes the scheduled messages. */
+export function retriesOf({ messages_delayed = 0, messages_scheduled }: QueueDetails): number {
+  return messages_delayed - (messages_scheduled ?? 0);
+}
+
+/** Opens the message browser at the lane of the scheduled messages, which follows all others. */
+export function scheduledHref({ vhost, name }: QueueName): string {
+  return withQuery(href`queues/${vhost}/${name}/messages`, { cursor: '253.0.0' });
+}
 
 export function RetryButton({ vhost, name }: QueueName) {
   const confirmRetry = (): void =>
@@ -13,7 +24,7 @@ export function RetryButton({ vhost, name }: QueueName) {
       title: 'Retry the delayed messages now?',
       text: (
         <p>
-          They become ready at once. If they fail again, that counts against the delivery limit. Scheduled jobs keep
+          They become ready at once. If they fail again, that counts against the delivery limit. Scheduled messages keep
           their time.
         </p>
       ),

@@ -10,6 +10,7 @@ export type RateName = 'publish' | 'deliver_get' | 'redeliver' | 'ack';
 
 export type FigureName =
   | `${'messages' | 'message_bytes'}${'' | '_ready' | '_unacknowledged' | '_delayed' | '_ram' | '_persistent' | '_paged_out'}`
+  | 'messages_scheduled'
   | 'messages_blocked'
   | 'messages_dlx'
   | 'total_dead_letters_lost'
