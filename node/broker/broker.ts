@@ -364,9 +364,9 @@ export class Broker implements BrokerForFrontEnds, MetadataListener {
     for (const { queue } of this.topology.queuesById.values()) {
       const led = queue instanceof QueueClient ? queue.led : queue;
       if (!(led instanceof LocalQueue)) continue;
-      const { waitingCount, waitingBytes, pager } = led.contents;
+      const { waitingCount, windowBytes } = led.inspector;
       bytes += MESSAGE_BYTES * (waitingCount + led.unsettledCount);
-      bytes += Math.min(waitingBytes, pager.window.bytesMax);
+      bytes += windowBytes;
     }
     return bytes;
   }

@@ -18,7 +18,7 @@ import {
   writeRecordHeader,
 } from '../entry/entry-codec.ts';
 import { type Message, NO_PARTS, partsOf } from '../entry/message.ts';
-import type { QueuedMessage } from '../entry/queued-message.ts';
+import { QueuedMessage } from '../entry/queued-message.ts';
 import type { Run } from '../stream/batch.ts';
 import { CHUNK_HEADER_BYTES, type Chunk, ChunkField, chunkEntryEnd } from '../stream/chunk.ts';
 
@@ -30,7 +30,12 @@ export const MESSAGES_MAX = 65_536;
 export const CHUNKS_AND_ENTRIES_MAX = 400_000;
 
 /** @param items with their content */
-export function encodeMessages(items: readonly QueuedMessage[]): Buffer {
+export function encodeMessages(stored: readonly QueuedMessage[]): Buffer {
+  // A restore needs no origin, and version 0.17.0 could not read one.
+  const items = stored.map((item) => {
+    const { origin, epoch, position, message, lane, isPersistent, bodyBytes } = item;
+    return origin === null ? item : new QueuedMessage(epoch, position, message, lane, isPersistent, bodyBytes, 0, 0);
+  });
   const recordBytes = items.reduce((sum, item) => sum + entryBytes(item, item.message!), RECORD_HEADER_BYTES);
   const bodies = items.filter((item) => hasParts(item.bodyBytes)).flatMap((item) => item.message!.bodyParts());
   const payload = Buffer.allocUnsafe(bodies.reduce((sum, part) => sum + part.length, 4 + recordBytes));

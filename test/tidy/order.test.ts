@@ -111,3 +111,14 @@ test('the check refuses an import from an earlier entry, also in a file that is 
     assert.equal(isAllowed('x/', ['a/', 'b.ts', 'c/'], [from, to]), expected, `${from} -> ${to}`);
   }
 });
+
+test('code outside node/broker/queue reads the contents of a queue only through its inspector', () => {
+  const users = sourcesBelow(['node']).filter(
+    ({ code, text }) => /Queue/.test(text) && /\.contents\b|[{,] contents[,: ].*\} ?[=:] ?[^>]/.test(code),
+  );
+  const [inside, outside] = [true, false].map((isInside) =>
+    users.map(({ path }) => path).filter((path) => path.startsWith('node/broker/queue/') === isInside),
+  );
+  assert.ok(inside!.length > 10, `the pattern finds only ${inside}`);
+  assert.deepEqual(outside, []);
+});

@@ -68,21 +68,15 @@ export async function answerAsLeader(
     const { cursors, until } = question;
     if (watch?.state === 'open' && watch.end !== null) return sliceOf(queue, watch, cursors, until);
     // A message that is requeued without end would leave its position during every read.
-    const brief = queue.contents.watchForBackup({ freeBytes: SLICE_BYTES_MAX }, 0);
+    const brief = queue.inspector.watchForBackup({ freeBytes: SLICE_BYTES_MAX }, 0);
     brief.cut();
     const slice = await sliceOf(queue, brief, cursors, until).finally(() => brief.close());
     return slice && { ...slice, isWatched: false, hasMoved: false };
   }
   if (!(await isCommitted(queue))) return null;
-  const { contents } = queue;
-  const count = contents.waitingCount + queue.unsettledCount + (contents.readyAfterCommit?.count ?? 0);
   let attempts = 0;
-  while (attempts < ATTEMPTS_MAX && contents.intake.duplicates.knows(question.backupId + attempts, 1)) attempts++;
-  return {
-    count,
-    transientCount: count + contents.pendingDeadLetters.stranded.count - contents.persistent.count,
-    attempts,
-  };
+  while (attempts < ATTEMPTS_MAX && queue.inspector.knowsPublisher(question.backupId + attempts)) attempts++;
+  return { ...queue.inspector.backupCounts, attempts };
 }
 
 /**
@@ -101,7 +95,7 @@ async function sliceOf(
   const until = asked ?? end;
   const cursors = { ...before };
   const isUnread = ({ lane }: { readonly lane: number }): boolean => (cursors[lane] ?? 0) < until;
-  const nextLane = () => (watch.items.find(isUnread) ?? queue?.contents.lanes.all().find(isUnread))?.lane;
+  const nextLane = () => (watch.items.find(isUnread) ?? queue?.inspector.lanes.find(isUnread))?.lane;
   watch.advance(before);
   if (queue !== null && !(await isCommitted(queue))) return null;
   const lane = nextLane();
@@ -115,7 +109,7 @@ async function sliceOf(
     for (const item of [...moved, ...slice.items].sort(byPosition)) {
       if (!item.isPersistent || item.position === items.at(-1)?.position) continue;
       // A restore would make it ready, and consumers would get all that they have ever rejected.
-      if (queue?.contents.pendingDeadLetters.leadsNowhere(item) === true) continue;
+      if (queue?.inspector.leadsNowhere(item) === true) continue;
       if (items.length === MERGED_COUNT_MAX || bytes >= MERGED_BYTES_MAX) {
         cursors[lane] = item.position;
         break;

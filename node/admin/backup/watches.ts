@@ -45,7 +45,7 @@ export class Watches {
     for (const [id, from] of step.type === 'watch' ? step.queues : []) {
       const queue = ledQueueOf(topology.queuesById.get(id)?.queue ?? null);
       if (queue === null || queue.isDeleted || cut.byQueue.has(id)) continue;
-      cut.byQueue.set(id, queue.contents.watchForBackup(this.budget, from));
+      cut.byQueue.set(id, queue.inspector.watchForBackup(this.budget, from));
     }
     if (step.type === 'cut') for (const watch of cut.byQueue.values()) watch.cut();
     if (KEPT_BYTES_MAX - this.budget.freeBytes < URGENT_BYTES) return { urgent: [] };

@@ -142,7 +142,7 @@ export class LeaderTable implements ConsumerSink {
     const expiry = expiresAtMs === null ? null : this.expireAt(topic, expiresAtMs);
     this.entries.set(topic, { epoch, position, record, expiry, appliedAtMs: this.clock.monotonicMs() });
     if (former === undefined) this.index.add(topic);
-    const isRecovered = position < this.queue.contents.log.recovered.nextPosition;
+    const isRecovered = position < this.queue.inspector.log.recovered.nextPosition;
     if (isRecovered && hasParts(record.length) && this.hasAdoptedBodies) this.adopted.add(topic);
   }
 
@@ -163,7 +163,7 @@ export class LeaderTable implements ConsumerSink {
   private admit(record: Buffer): boolean {
     const { topic, payloadBytes } = summaryOf(record);
     const bytes = payloadBytes === 0 ? 0 : record.length;
-    const isAdmitted = this.quota.admit(topic, this.queue.contents.nextPosition, this.bytesOf(topic), bytes);
+    const isAdmitted = this.quota.admit(topic, this.queue.inspector.nextPosition, this.bytesOf(topic), bytes);
     if (!isAdmitted) this.owner.onRefused(this);
     return isAdmitted;
   }
@@ -204,7 +204,7 @@ export class LeaderTable implements ConsumerSink {
   }
 
   private get hasAdoptedBodies(): boolean {
-    const { log } = this.queue.contents;
+    const { log } = this.queue.inspector;
     return log instanceof ReplicatedQueueLog && log.hasAdoptedBodies;
   }
 
@@ -228,10 +228,10 @@ export class LeaderTable implements ConsumerSink {
   private async catchUp(): Promise<boolean> {
     const { queue } = this;
     const { clock } = this;
-    const end = queue.contents.nextPosition;
+    const end = queue.inspector.nextPosition;
     const untilMs = clock.monotonicMs() + CATCH_UP_MS;
     while (this.isLeading && clock.monotonicMs() < untilMs) {
-      const reached = queue.readyCount === 0 ? queue.contents.intake.readyEnd : this.appliedEnd;
+      const reached = queue.readyCount === 0 ? queue.inspector.readyEnd : this.appliedEnd;
       if (!queue.isOpening && reached >= end) return true;
       this.poll ??= pause(CATCH_UP_POLL_MS).then(() => {
         this.poll = null;
