@@ -56,9 +56,7 @@ const problems = [
 test('the list has the leader and the policy of each queue, and the stopped node does not hide the stuck one', async () => {
   await open('#/queues');
   const row = (hasText: string) => page.getByRole('row').filter({ hasText });
-  await row('orders.eu')
-    .getByText(/^(slow|stuck)$/)
-    .waitFor();
+  await row('orders.eu').getByText('stuck', { exact: true }).waitFor({ timeout: 90_000 });
   await row('orders.us').getByText('replica down').waitFor();
   for (const name of [(await queue('orders.eu')).node, 'orders'])
     await row('orders.eu').getByRole('link', { name, exact: true }).waitFor();
@@ -88,7 +86,7 @@ test('the page of the fair queue begins its groups with the import', async () =>
 test('the list of connections begins with the stuck consumer, and has its queue and node', async () => {
   await open('#/connections');
   const first = page.getByRole('table', { name: 'Connections' }).locator('tbody tr').first();
-  await first.filter({ hasText: /stuck on orders\.eu.*warren\d@/ }).waitFor({ timeout: 90_000 });
+  await first.filter({ hasText: /stuck on orders\.eu.*warren\d@/ }).waitFor();
 });
 
 test('a monitoring user sees the problems and the start command, but no fix that needs another tag', async () => {

@@ -13,8 +13,6 @@ import type { State } from '../states.ts';
 import type { QueueRow } from './queue-row.ts';
 import { awaitedReplicas, isMinority, unservedState } from './replica-rows.ts';
 
-/** Consumers that take no message for this long are slow, if no message of their queue has been acknowledged yet. */
-const FIRST_ACK_MS = 5000;
 /** The time that a consumer may need for one message. It is stuck if it takes no further one for this long. */
 export const SLOW_MS = 60_000;
 /** A queue is nearly full when it has reached this fraction of a limit. */
@@ -86,32 +84,22 @@ export function isAllHeld(status: Pick<QueueStatus, 'ready' | 'work'> | null): b
   return status !== null && status.ready > 0 && deliverableOf(status) === 0;
 }
 
-/** A queue at its limit of unacknowledged messages is held up on purpose. */
 function isSlow({ queue }: QueueRow, status: QueueStatus): boolean {
-  if (queue === null) return false;
-  const isAtLimit = status.work?.heldBy === 'max-unacked';
-  if (!isAtLimit && heldUpMs(queue, status) >= patienceMs(acknowledged(queue.counters))) return true;
-  if (status.unsettled === 0) return false;
+  if (queue === null || status.unsettled === 0) return false;
   if ((ledQueueOf(queue)?.taken()?.oldestMs ?? 0) >= SLOW_MS) return true;
   return queue.consumers().some((consumer) => isLate(consumer, consumer.oldestUnsettledMs));
 }
 
 /**
- * Returns for how long the consumers of a queue may take no message without a warning.
- * @param acknowledgedCount null if it is unknown
- */
-export function patienceMs(acknowledgedCount: number | null): number {
-  return acknowledgedCount === 0 ? FIRST_ACK_MS : SLOW_MS;
-}
-
-/**
  * Returns whether a consumer has held its oldest message for too long. If it is at its limit and keeps taking messages,
- * each one waits in the client for all earlier ones, so the allowed time grows with their number.
+ * each one waits in the client for all earlier ones, so the allowed time grows with their number. A consumer that
+ * acknowledges in order has begun that message only at its last acknowledgement.
  */
 export function isLate(
-  { stalledMs, unsettled }: Pick<ConsumerStatus, 'stalledMs' | 'unsettled'>,
+  { stalledMs, progressMs, unsettled }: Pick<ConsumerStatus, 'stalledMs' | 'progressMs' | 'unsettled'>,
   oldestMs: number | null,
 ): boolean {
+  if ((progressMs ?? SLOW_MS) < SLOW_MS) return false;
   const isWorking = (stalledMs ?? SLOW_MS) < SLOW_MS;
   return oldestMs !== null && oldestMs >= SLOW_MS * (isWorking ? unsettled : 1);
 }

@@ -115,9 +115,9 @@ const situations: readonly (readonly [
     '1 consumer has kept a message without acknowledging it; the oldest for 50 minutes by connection X.',
   ],
   [
-    'a consumer at its prefetch has never acknowledged',
+    'a consumer at its prefetch runs the first job of its queue',
     { numbers: neverAcknowledged, consumers: [{ ...full, oldestMs: 30_000, stalledMs: 30_000 }] },
-    'warning',
+    'note',
     'prefetch',
     '1 consumer, with 50 of 50 messages unacknowledged; the oldest for 30 seconds by connection X.',
   ],
@@ -138,7 +138,7 @@ const situations: readonly (readonly [
   [
     'a receiver is late with its credit',
     { numbers: neverAcknowledged, consumers: [consumer({ noCreditMs: 5000 })] },
-    'warning',
+    'note',
     'no-credit',
     'The receiver of connection X has given no credit for 5 seconds.',
   ],

@@ -110,15 +110,15 @@ test('the progress of a synchronisation is a number, also if an older leader rep
 test('the condition names the most serious problem of consumers and replicas', () => {
   const full = { isActive: true, unsettled: 100, oldestUnsettledMs: 60_000, stalledMs: 60_000 };
   const busy = { ...full, oldestUnsettledMs: 50_000, stalledMs: 10 };
-  const slow = { ...busy, stalledMs: 5000 };
-  for (const [replicas, consumers, expected, ack = 0] of [
+  const slow = { ...full, stalledMs: null };
+  for (const [replicas, consumers, expected] of [
     ['a b c', [busy], null],
-    ['a b c', [{ ...busy, oldestUnsettledMs: 100_000, stalledMs: 1000 }], null, 1],
-    ['a b c', [{ ...busy, unsettled: 1, oldestUnsettledMs: 9000, stalledMs: 9000 }], null, 1],
-    ['a b c', [full], 'stuck', 1],
+    ['a b c', [{ ...busy, oldestUnsettledMs: 100_000, stalledMs: 1000 }], null],
+    ['a b c', [{ ...busy, unsettled: 1, oldestUnsettledMs: 9000, stalledMs: 9000 }], null],
+    ['a b c', [full], 'stuck'],
     ['a b c', [full, busy], 'slow'],
     ['a b c', [{ ...full, stalledMs: null }], 'slow'],
-    ['a b c', [{ ...busy, stalledMs: 59_999 }], 'slow'],
+    ['a b c', [{ ...busy, stalledMs: 59_999 }], null], // the first job of the queue
     ['a b c', [{ ...busy, stalledMs: 60_000 }], 'stuck'],
     ['a b c-!', [full, { ...busy, isActive: false }], 'stuck'],
     ['a b- c-', [full], 'minority'],
@@ -126,12 +126,12 @@ test('the condition names the most serious problem of consumers and replicas', (
     ['a b c-', [busy], 'stuck'], // confirms wait for c
     ['a b c-!', [slow], 'slow'],
     ['a b c?', [slow], 'slow'],
-    ['a b c', [slow], 'slow'],
-    ['a b c-!', [slow, busy], 'replica down'],
+    ['a b c', [{ ...slow, progressMs: 1000 }], null],
+    ['a b c-!', [busy], 'replica down'],
     ['a b c?', [busy], 'unsynchronised'],
   ] as const) {
     const row = rowOf({ replicas });
-    const counters = Object.assign(new QueueCounters(), { ack });
+    const counters = new QueueCounters();
     const live = {
       definition: { ...row.definition, arguments: [] },
       status: { ...row.status!, consumers: consumers.length },

@@ -4,14 +4,7 @@
 
 import { isSubscriptionQueue } from '../../../../cluster/metadata/subscription-queue.ts';
 import { count, duration, names } from '../../../base/words.ts';
-import {
-  deliverableOf,
-  isAllHeld,
-  isLate,
-  patienceMs,
-  SLOW_MS,
-  shortestStallMs,
-} from '../../objects/queue-condition.ts';
+import { deliverableOf, isAllHeld, isLate, SLOW_MS, shortestStallMs } from '../../objects/queue-condition.ts';
 import { unaffectedConsumers } from '../../vhosts/work-warnings.ts';
 import { type Finding, note, problem, warning } from '../finding.ts';
 import { closeConnection } from '../fixes.ts';
@@ -125,7 +118,7 @@ function canTake(consumer: ConsumerState): boolean {
 
 /** Returns whether messages wait, and no consumer has taken one for longer than a job may need. */
 function isHeldUp(numbers: QueueState['numbers'], active: readonly ConsumerState[]): boolean {
-  return deliverableOf(numbers) > 0 && shortestStallMs(active) >= patienceMs(numbers?.totals?.acknowledged ?? null);
+  return deliverableOf(numbers) > 0 && shortestStallMs(active) >= SLOW_MS;
 }
 
 /**
@@ -144,7 +137,7 @@ function stalled({ numbers }: QueueState, active: readonly ConsumerState[]): Fin
   }
   const advice = `Check why the application takes no more messages. If it only needs more time, ${remedy}. Closing its connection returns the messages to the queue.`;
   const facts = [`no consumer has taken a message for ${duration(stalledMs)}`, ...evidence];
-  return (stalledMs < SLOW_MS ? warning : problem)(code, text, facts, advice, [closeConnection(limited[0]!, active)]);
+  return problem(code, text, facts, advice, [closeConnection(limited[0]!, active)]);
 }
 
 /** Says what limits these consumers. */

@@ -55,6 +55,7 @@ export const numberColumns = [
 export const consumerStateColumns = [
   'no_credit_ms',
   'stalled_ms',
+  'progress_ms',
   'consumer_tag',
   'connection',
   'user',
@@ -188,6 +189,7 @@ function consumerOf(row: ConsumerRow): ConsumerState {
     timeoutMs: Number(row.consumer_timeout),
     isOpen: row.accepts_messages !== false,
     noCreditMs: numberOf(row.no_credit_ms),
+    progressMs: numberOf(row.progress_ms),
     stalledMs: numberOf(row.stalled_ms),
     ...(typeof row.offset === 'number' && { stream: { offset: row.offset, lag: Number(row.offset_lag) } }),
   };

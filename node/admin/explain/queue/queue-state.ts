@@ -30,6 +30,8 @@ export interface ConsumerState {
   readonly noCreditMs: number | null;
   /** For how long it has been unable to take a message; null if it can take one. */
   readonly stalledMs: number | null;
+  /** See `ConsumerStatus`. */
+  readonly progressMs?: number | null;
   /** Only for a stream: the next offset to read, and the number of messages from there on. */
   readonly stream?: { readonly offset: number; readonly lag: number };
 }
