@@ -199,6 +199,16 @@ groups:
           summary: Node {{ $labels.instance }} nacks messages, because the queue of a task is full.
           description: Run warrenctl explain cluster.
 
+      - alert: WarrenStaleMqttSessions
+        expr: warren_mqtt_stale_queues > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Node {{ $labels.instance }} collects messages for MQTT clients that have been offline for a week.
+          description: >-
+            Run warrenctl list_mqtt_sessions --offline-for 7d. Remove the sessions with delete_mqtt_sessions,
+            or let them expire with mqtt.max_session_expiry_interval_seconds.
+
       - alert: WarrenLoginsRefused
         expr: rate(rabbitmq_auth_attempts_failed_total[5m]) > 0.5
         for: 10m

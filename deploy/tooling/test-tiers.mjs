@@ -237,9 +237,11 @@ export const longTests = [
   'sim/shared-pieces',
   'sim/silences',
   'sim/unserved',
+  'sim/wills',
 
   // Sweeps through all routes, scripts or points of interruption, and waits for real time.
   'clients/deduplication',
+  'clients/fleet-page',
   'clients/manual-pages',
   'conformance/amqp091/large-bodies',
   'network/pauses',

@@ -94,6 +94,7 @@ const DEFAULT_TIMEOUTS = new Map([
   ['close_all_user_connections', 'infinity'],
   ['consume_event_stream', 'infinity'],
   ['decommission', 'infinity'],
+  ['delete_mqtt_sessions', 'infinity'],
   ['migrate', 'infinity'],
   ['rebalance', 'infinity'],
   ['restore', 'infinity'],

@@ -88,11 +88,7 @@ export async function listAnswer<T>(source: ListSource<T>, query: URLSearchParam
     const first = await objects.next();
     return withSilentNodes(rows(joined(first.done ? [] : [first.value], objects)), source.silentNodes?.());
   }
-  const pageCount = Math.ceil(found.length / page.size);
-  if (page.number > Math.max(1, pageCount)) {
-    const reason = `Page out of range, page: ${page.number} page size: ${page.size}, len: ${found.length}`;
-    throw new ApiError(400, 'page_out_of_range', reason);
-  }
+  const pageCount = pageCountOf(page, found.length);
   const shown = found.slice((page.number - 1) * page.size, page.number * page.size);
   const items = await collected(jsonPieces(completed(source, shown, query)));
   const counts = JSON.stringify({
@@ -195,7 +191,16 @@ async function* completed<T>(
   }
 }
 
-function pageOf(query: URLSearchParams): Page | null {
+/** @throws ApiError 400 if a list with this many rows lacks the page */
+export function pageCountOf(page: Page, rowCount: number): number {
+  const pageCount = Math.ceil(rowCount / page.size);
+  if (page.number <= Math.max(1, pageCount)) return pageCount;
+  const reason = `Page out of range, page: ${page.number} page size: ${page.size}, len: ${rowCount}`;
+  throw new ApiError(400, 'page_out_of_range', reason);
+}
+
+/** Returns null without the parameter `page`. @throws ApiError 400 */
+export function pageOf(query: URLSearchParams): Page | null {
   const number = query.get('page');
   if (number === null) return null;
   const size = query.get('page_size');

@@ -17,6 +17,7 @@ import type { NodeParts } from '../admin/node-parts.ts';
 import type { Admission, NodeStatus } from '../admin/node-status.ts';
 import { type LastSteps, ObjectChanges } from '../admin/objects/object-changes.ts';
 import { ObjectOperations } from '../admin/objects/object-operations.ts';
+import { nameOfConnection } from '../admin/objects/provided-names.ts';
 import { type QueueFinder, QueueOperations } from '../admin/objects/queue-operations.ts';
 import { ReplicaRows } from '../admin/objects/replica-rows.ts';
 import { SLOW_CONSUMERS, slowConsumersOf } from '../admin/objects/slow-consumers.ts';
@@ -103,6 +104,9 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
     objects,
     tasks: (query) => operations.tasks.list(query),
     clock,
+    time: parts.time,
+    mqttExchange: () =>
+      parts.frontEnds.status().some(({ protocol }) => protocol.includes('mqtt')) ? config.values.sessionExchange : null,
     startCommand: config.values.clusterStartCommand,
   };
   const explain = async () =>
@@ -155,7 +159,9 @@ export function adminOperations(parts: NodeParts, stops: Stops): BrokerOperation
     messages: messages.get,
     backups: backups.get,
     queues,
-    connections: new ConnectionOperations(nodeId, metadata.view, broker.connections, questions),
+    connections: new ConnectionOperations(nodeId, metadata.view, broker.connections, questions, (given) =>
+      nameOfConnection(objects.survey(), given),
+    ),
     replicas: new ReplicaOperations(metadata, parts.policies, replicas, peers, (queueId, source) =>
       broker.republish(queueId, source),
     ),

@@ -41,7 +41,7 @@ test('explain prints JSON for programs', async () => {
 
 test('explain refuses other kinds, missing arguments and options of another kind', async () => {
   const cases = [
-    [['table', 'q'], /expected cluster, node, exchange, queue, connection, policy or route/],
+    [['table', 'q'], /expected cluster, node, exchange, queue, connection, client, policy or route/],
     [['cluster', 'x'], /expected no further argument/],
     [['route', 'x'], /expected <exchange> <routing key>/],
     [['policy', 'p', '--queue', 'q'], /has no option --queue/],

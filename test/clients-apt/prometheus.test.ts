@@ -48,6 +48,7 @@ const hours = [
   ['warren_dropping_tasks', '0x60', '1x60'],
   ['warren_queue_oldest_message_age_seconds', '2000+20x60', '0+60x60'],
   ['warren_queue_standstill_seconds', '2000+20x60', '0+60x60'],
+  ['warren_mqtt_stale_queues', '0x60', '1x60'],
   ['warren_warnings', '0x60', '1x60'],
 ] as const;
 

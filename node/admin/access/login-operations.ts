@@ -13,6 +13,7 @@ import { isLoginOf, isStoredNameOf, sessionIdsOf } from '../../access/user-names
 import { AdminRefusal } from '../../base/admin-refusal.ts';
 import type { BrokerConnectionRegistry } from '../../broker/sessions/connection-registry.ts';
 import { propose } from '../metadata-proposer.ts';
+import { remainingSessions } from '../mqtt-sessions.ts';
 import type { PeerQuestions, Report } from '../peers/peer-questions.ts';
 
 export interface Revocation {
@@ -22,6 +23,8 @@ export interface Revocation {
   readonly pausedParameters: number;
   /** Names of the nodes that did not answer. Connections on them stay open. */
   readonly silentNodes: readonly string[];
+  /** Sentences about the MQTT sessions that remain. */
+  readonly warnings: readonly string[];
 }
 
 export interface LoginParts {
@@ -97,6 +100,7 @@ export class LoginOperations {
       isPasswordRemoved: reply.type !== 'not-found',
       pausedParameters,
       silentNodes: nodes.filter((_, index) => answers[index] === null).map(({ name }) => name),
+      warnings: await remainingSessions(metadata.view, user),
     };
   }
 

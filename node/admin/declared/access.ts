@@ -20,7 +20,12 @@ export const accessOperations: readonly CoreOperation[] = [
     banner: ({ name }) => `Deleting user "${name}" ...`,
     method: 'DeleteUser',
     previewBy: 'operation',
-    run: ({ name }, { users }) => users.delete(name),
+    run: async ({ name }, { users, objects }) => {
+      // Before the deletion, the name of an internal user is still compared exactly.
+      const warnings = await (await import('../mqtt-sessions.ts')).remainingSessions(objects.declared, name);
+      await users.delete(name);
+      return { warnings };
+    },
   }),
   change({
     name: 'clear_password',

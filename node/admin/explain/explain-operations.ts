@@ -11,14 +11,13 @@ import { resourceText } from '../../../proto/base/text/resource-text.ts';
 import { Address } from '../../../proto/entry/address.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { AdminRefusal, noVhost } from '../../base/admin-refusal.ts';
-import { names } from '../../base/words.ts';
 import { Refusal } from '../../broker/base/refusal.ts';
 import type { Exchange } from '../../broker/exchange/exchange.ts';
 import { MessageValidator } from '../../broker/publishing/message-validator.ts';
 import { ineffectiveSettings } from '../../broker/queue/settings/ineffective-settings.ts';
 import { policyProblem } from '../../broker/topology/definition-problems.ts';
 import type { Vhost } from '../../broker/topology/vhost.ts';
-import { providedNames } from '../objects/provided-names.ts';
+import { nameOfConnection } from '../objects/provided-names.ts';
 import type { Report } from '../peers/peer-questions.ts';
 import { type ConnectionRows, oneConnection } from '../tables/report-answers.ts';
 import { policiesIn } from '../vhosts/policies-in.ts';
@@ -44,6 +43,7 @@ import { policyStateOf } from './policy/policy-facts.ts';
 import { DeadLetterStores } from './queue/dead-letter-stores.ts';
 import { explainIneffective } from './queue/explain-policies.ts';
 import { explainQueue } from './queue/explain-queue.ts';
+import { withClientAdvice } from './queue/explain-session.ts';
 import { consumerStateColumns, type LeaderRows, numberColumns, queueStateOf, verdictsOf } from './queue/queue-facts.ts';
 import { walkDeadLetters } from './route/dead-letter-walk.ts';
 import { type ExpectedBinding, explainRoute } from './route/explain-route.ts';
@@ -142,15 +142,8 @@ export class ExplainOperations {
     const answers = own.rows.connection === null ? await Promise.all(others.map(ask)) : [own];
     const found = answers.find(({ rows }) => rows?.connection);
     if (!found?.rows) {
-      const provided = await providedNames(this.parts.objects.survey(), null);
-      const named = [...provided.keys()].filter((address) => address !== name && provided.get(address) === name);
-      if (named.length === 1) return this.connection(named[0]!);
-      if (named.length > 1) {
-        throw new AdminRefusal(
-          'invalid',
-          `${named.length} connections are called '${name}': expected one of ${names(named)}`,
-        );
-      }
+      const listed = await nameOfConnection(this.parts.objects.survey(), name);
+      if (listed !== null) return this.connection(listed);
       const silent = answers.filter(({ rows }) => rows === null).map((answer) => answer.nodeName);
       const rest = silent.length === 0 ? '' : `. No answer from ${silent.join(', ')}`;
       throw new AdminRefusal('no-connection', `connection '${name}' does not exist${rest}`);
@@ -227,7 +220,13 @@ export class ExplainOperations {
           : { queue, exists: vhost.queues.has(queue), bindings: this.bindingsTo(vhost, queue, fields) },
       publisher: user === null ? null : publisherOf(view, user, question, routingKeys, exchange.hasTopicPermissions),
     });
-    return { ...explanation, closedQueues, deadLetters: walkDeadLetters(vhost, walk.queues, question, messageWith) };
+    const findings = explanation.findings.map((found) => withClientAdvice(found, name === this.parts.mqttExchange()));
+    return {
+      ...explanation,
+      findings,
+      closedQueues,
+      deadLetters: walkDeadLetters(vhost, walk.queues, question, messageWith),
+    };
   }
 
   private async closedQueues(vhost: Vhost, names: readonly string[]): Promise<readonly ClosedQueue[]> {

@@ -1,6 +1,6 @@
 /** The parts of a node from which `explain` collects its facts. */
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
-import type { Clock } from '../../../proto/base/time/clock.ts';
+import type { Clock, MessageTime } from '../../../proto/base/time/clock.ts';
 import type { PeerAlarms } from '../../broker/alarms/peer-alarms.ts';
 import type { ConnectionRegistry } from '../../broker/front-end/front-end.ts';
 import type { Topology } from '../../broker/topology/topology.ts';
@@ -30,6 +30,9 @@ export interface ExplainParts {
   readonly objects: Pick<ObjectOperations, 'survey'>;
   readonly tasks: TaskOperations['list'];
   readonly clock: Clock;
+  readonly time: MessageTime;
+  /** Returns the exchange of MQTT's topics, or null if this node has no listener for MQTT. */
+  mqttExchange(): string | null;
   /** The setting `cluster.start_command`. */
   readonly startCommand: string;
 }

@@ -94,6 +94,8 @@ export const PublishResult = {
 export type PublishResult = (typeof PublishResult)[keyof typeof PublishResult];
 
 export interface PublisherSink {
+  /** True to wait for the queues of MQTT subscriptions with QoS 0 too, so that no later publish can overtake a message. */
+  readonly awaitsAllQueues?: boolean;
   /** Called for each queue that does not take a message, before the result of the publish. */
   onRefusedBy?(queue: Queue, token: number): void;
   /**
@@ -190,6 +192,8 @@ export interface Publisher {
    * have not reached their queues.
    */
   queuesOf(publish: () => void): Queue[] | null;
+  /** Refuses the pending messages that wait on this node, and repeats none of the others after a broken link or a failover. */
+  withdraw?(): void;
   /** Stops calls of the sink. Pending messages still go to their queues, except as publishing/waiting-rules.ts says. */
   close(): void;
 }

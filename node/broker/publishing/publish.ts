@@ -263,6 +263,10 @@ export class BrokerPublisher implements Publisher {
     this.writer.pauseAmong(publishers);
   }
 
+  withdraw(): void {
+    this.writer.withdraw();
+  }
+
   close(): void {
     this.watch.waiters.delete(this.writer);
     this.writer.close();

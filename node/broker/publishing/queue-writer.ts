@@ -225,10 +225,11 @@ export class QueueWriter implements LineOwner, Flushable, DeadlineItem, PeerAlar
 
   /**
    * The queues of MQTT subscriptions with QoS 0 promise "at most once" (MQTT 5, section 4.3.1). So no publisher waits for
-   * such a queue or learns of its refusal, except for dead letters. One writer for each queue takes their place.
+   * such a queue or learns of its refusal, except for dead letters and wills. One writer for each queue takes their place.
    */
   bypassOf(destination: QueueDestination): QueueDestination['bestEffortInput'] {
     if (!destination.isBestEffort || this.kind === 'dead-letters' || this.kind === 'best-effort') return null;
+    if (this.sink.awaitsAllQueues === true) return null;
     destination.bestEffortInput ??= bestEffortInputOf(this.context, destination);
     return destination.bestEffortInput;
   }
@@ -394,7 +395,13 @@ export class QueueWriter implements LineOwner, Flushable, DeadlineItem, PeerAlar
 
   /** Only a client that gets the result of every message knows what to repeat. A transaction must stay whole. */
   onSentAway(): void {
-    this.isSentAway = this.kind === 'confirmed' || this.kind === 'link';
+    if (this.kind === 'confirmed' || this.kind === 'link') this.withdraw();
+    else for (const line of this.lines.values()) line.onSenderEnded();
+  }
+
+  /** See `Publisher`. */
+  withdraw(): void {
+    this.isSentAway = true;
     for (const line of this.lines.values()) line.onSenderEnded();
   }
 

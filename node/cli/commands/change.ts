@@ -64,7 +64,8 @@ export const changeCommands: readonly CliCommand[] = [
     name: 'close_connection',
     group: 'Connections',
     usage: '<connection pid or name> <explanation>',
-    summary: 'Closes a client connection, on whichever node of the cluster it is',
+    summary:
+      'Closes a client connection on any node. Its name can also be the one that the client has given, or its MQTT client id',
     args: 2,
     banner: ([connection, reason]) => `Closing connection ${connection}, reason: ${reason}...`,
     run: async ({ link, args, say }) => {

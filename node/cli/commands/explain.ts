@@ -22,6 +22,7 @@ const subjects: ReadonlyMap<string, Subject> = new Map<string, Subject>([
   ['exchange', named('ExplainExchange', ['exchange'])],
   ['queue', named('ExplainQueue', ['queue'], ['user'])],
   ['connection', named('ExplainConnection', ['name or pid'])],
+  ['client', named('ExplainClient', ['MQTT client id'])],
   ['policy', named('ExplainPolicy', ['policy'])],
   [
     'route',
@@ -48,13 +49,15 @@ export const explainCommands = [
     name: 'explain',
     group: 'Monitoring, observability and health checks',
     usage:
-      'cluster | node <node> | exchange <exchange> | queue <queue> [--user <user>] | connection <name or pid> | policy <policy> | route <exchange> <routing key> [--header <name=value> ...] [--queue <queue>] [--user <user>] [--vhost <vhost>]',
+      'cluster | node <node> | exchange <exchange> | queue <queue> [--user <user>] | connection <name or pid> | client <MQTT client id> | policy <policy> | route <exchange> <routing key> [--header <name=value> ...] [--queue <queue>] [--user <user>] [--vhost <vhost>]',
     summary: 'Says what is wrong with the cluster, one of its objects or a route, why, and what to do',
     args: [1, 3],
     check: ([kind, ...args], options) => {
       const subject = subjects.get(kind!);
       if (subject === undefined) {
-        throw new UsageMistake(`explain ${kind}: expected cluster, node, exchange, queue, connection, policy or route`);
+        throw new UsageMistake(
+          `explain ${kind}: expected cluster, node, exchange, queue, connection, client, policy or route`,
+        );
       }
       if (args.length !== subject.args.length) {
         throw new UsageMistake(

@@ -2,8 +2,10 @@
  * warrenctl commands for logins: revoking a login, and the counters of login attempts. The commands for the counters
  * have RabbitMQ's names.
  */
+
 import { flagOf, numberOf, textsOf } from '../../admin/admin-codec.ts';
 import { type CliCommand, commandWith } from '../command.ts';
+import { tableCell } from '../formatters.ts';
 import { printWhole } from './list.ts';
 
 const command = commandWith({ group: 'Access Control' });
@@ -25,7 +27,7 @@ export const loginCommands: readonly CliCommand[] = [
     summary: "Removes a user's password and cached logins, and closes the user's connections on all nodes",
     args: 1,
     banner: ([user]) => `Revoking the login of user "${user}" ...`,
-    run: async ({ link, args, print }) => {
+    run: async ({ link, args, print, world }) => {
       const reply = await link.call('RevokeLogin', { name: args[0] });
       print(
         flagOf(reply, 'isPasswordRemoved')
@@ -38,6 +40,7 @@ export const loginCommands: readonly CliCommand[] = [
       for (const node of textsOf(reply, 'silentNodes')) {
         print(`Node ${node} did not answer. If it is running, its connections are still open.\n`);
       }
+      for (const text of textsOf(reply, 'warnings')) world.writeErr(`Warning: ${tableCell(text)}\n`);
     },
   }),
   command({

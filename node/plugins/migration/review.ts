@@ -14,6 +14,8 @@ import type { SourceConnection, SourceQueue } from './source.ts';
 export const NAMES_MAX = 5;
 /** The cutover and the mover each use a delivery, and so does an interruption. */
 const DELIVERIES_MIN = 3;
+/** RabbitMQ's default limit for the expiry of an MQTT session. */
+const MQTT_EXPIRY_MS = 86_400_000;
 
 export type Finding = {
   readonly kind: 'differs' | 'stays';
@@ -156,6 +158,12 @@ export function findingsOf(all: Definitions, live: readonly SourceQueue[]): read
       ofType('x-consistent-hash', 'x-modulus-hash'),
       'A hash exchange may choose another queue for a key in Warren.',
       'Cut over when its queues are empty, if the order for each key matters.',
+    ),
+    findingOf(
+      'differs',
+      named(live, (queue) => isSession(queue.name) && settingOf(queue, 'expires') === MQTT_EXPIRY_MS),
+      'RabbitMQ deletes these MQTT sessions a day after their clients have left. By default, Warren keeps a session as long as its client asks, which is for ever in MQTT 3.',
+      'To keep the limit, set mqtt.max_session_expiry_interval_seconds = 86400.',
     ),
     findingOf(
       'stays',

@@ -4,6 +4,7 @@ import type { FrontEndContext } from '../../network/front-end-context.ts';
 import type { Admission } from './connection/admission.ts';
 import type { ExchangeCheck } from './connection/exchange-check.ts';
 import type { ExactlyOnceStates } from './exactly-once/states.ts';
+import type { ClientHistory } from './history.ts';
 import type { TopicMapping } from './mapping/topic-mapping.ts';
 import type { RetainedStore } from './retained/retained-store.ts';
 import type { NodeSessions } from './session/node-sessions.ts';
@@ -19,6 +20,7 @@ export interface MqttContext {
   readonly exchangeCheck: ExchangeCheck;
   readonly admission: Admission;
   readonly sessions: NodeSessions;
+  readonly history: ClientHistory;
   readonly exactlyOnce: ExactlyOnceStates;
   readonly retained: RetainedStore;
   /** Returns the cluster's time, by which messages expire. */

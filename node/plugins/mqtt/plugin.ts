@@ -9,10 +9,13 @@ import { tcpPlans, webSocketPlans } from '../../network/ports/port-plans.ts';
 import type { BuiltIn, BuiltInHost, ClientProtocol, ServedNode } from '../../plugin-host/built-in.ts';
 import { alwaysOn } from '../../plugin-host/catalogue.ts';
 import { embedProtocol } from '../../plugin-host/embedding.ts';
+import { ClientHistory } from './history.ts';
+import { CLIENTS_SUBJECT } from './interfaces/operators.ts';
 import { FLUSH_SUBJECT, RETAINED_QUEUE } from './interfaces/retained.ts';
 import { retainedMethods } from './methods.ts';
-import { retainedMetrics } from './metrics.ts';
+import { retainedMetrics, sessionMetrics } from './metrics.ts';
 import type { RetainedStore } from './retained/retained-store.ts';
+import { sessionMethods } from './session-methods.ts';
 import { mqttPorts, mqttSettings, settings, WEB_MQTT_PORTS, webMqttPorts } from './settings.ts';
 
 export const mqtt: BuiltIn = {
@@ -29,7 +32,7 @@ export const mqtt: BuiltIn = {
   },
   embed: (node) => embedProtocol('mqtt', node),
   commands: async () => (await import('./commands.ts')).mqttCommands,
-  serve: (node, host) => serveClients(node, host, serveRetained(node, host)),
+  serve: (node, host) => serveClients(node, host, serveRetained(node, host), serveOperators(node, host)),
 };
 
 function serveRetained(node: ServedNode, host: BuiltInHost): OnDemand<RetainedStore> {
@@ -44,11 +47,28 @@ function serveRetained(node: ServedNode, host: BuiltInHost): OnDemand<RetainedSt
   return store;
 }
 
-function serveClients(node: ServedNode, host: BuiltInHost, retained: OnDemand<RetainedStore>): void {
+function serveOperators(node: ServedNode, host: BuiltInHost): ClientHistory {
+  const history = new ClientHistory(node.time);
+  const sessions = new OnDemand(
+    async () => new (await import('./operators/session-operations.ts')).SessionOperations(node, history),
+  );
+  node.questions?.serveAbout(CLIENTS_SUBJECT, async (question) => (await sessions.get()).answer(question));
+  host.methods(sessionMethods(sessions.get));
+  host.routes(async () => (await import('./operators/routes.ts')).sessionRoutes(sessions.get));
+  host.metrics('mqtt_session_metrics', () => sessionMetrics(node, history));
+  return history;
+}
+
+function serveClients(
+  node: ServedNode,
+  host: BuiltInHost,
+  retained: OnDemand<RetainedStore>,
+  history: ClientHistory,
+): void {
   const service = host.protocol({
     name: 'mqtt',
     ports: portsOf(node.config),
-    start: async (context) => (await import('./start.ts')).startMqtt(node, context, await retained.get()),
+    start: async (context) => (await import('./start.ts')).startMqtt(node, context, await retained.get(), history),
   });
   host.whileEnabled(null, (stops) => {
     let isStopped = false;

@@ -174,9 +174,9 @@ function sessionExpiry(): Setting<number | null> {
     aliases: [SUBSCRIPTION_TTL],
     type: orInfinity(integer(0, 2 ** 32 - 1)),
     default: null,
-    defaultText: 'a day in MQTT 3, no limit in MQTT 5',
+    defaultText: 'no limit',
     unit: 'seconds',
-    doc: `Longest time for which a session is kept without a connection. \`${SUBSCRIPTION_TTL}\` sets it in milliseconds.`,
+    doc: `Longest time for which a session is kept without a connection. It also applies to the sessions that are offline already. \`${SUBSCRIPTION_TTL}\` sets it in milliseconds.`,
   });
   return {
     ...setting,

@@ -94,6 +94,16 @@ test('the check names the classic queues that begin to delay their retries', () 
   assert.deepEqual([count, /classic/.test(names[0]!)], [1, true]);
 });
 
+test('the check names the MQTT sessions that have the default expiry of the old broker', () => {
+  const live = Object.entries({ day: 86_400_000, week: 604_800_000 }).map(([id, ms]) => ({
+    vhost,
+    name: `mqtt-subscription-${id}qos1`,
+    arguments: { 'x-expires': ms },
+  }));
+  const { count, names } = findingsOf({}, live).find(({ remedy }) => remedy.includes('max_session_expiry'))!;
+  assert.deepEqual([count, /dayqos1/.test(names[0]!)], [1, true]);
+});
+
 test('on the way back, policies lose the keys that the old broker would refuse', () => {
   const definition = { 'ha-mode': 'all', 'delivery-limit': -1, 'delayed-retry-min': 5, 'max-unacked': 1 };
   const items = itemsOf({

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { ReasonCode } from '../../../proto/mqtt/errors.ts';
-import { LocalCluster } from '../../clustered/support/local-cluster.ts';
+import { control, LocalCluster } from '../../clustered/support/local-cluster.ts';
 import { eventually, waitFor } from '../../support/wait-for.ts';
 import { ApiClient } from '../management/support/api.ts';
 import { RawMqttClient } from './support/client.ts';
@@ -61,16 +61,34 @@ test('a reconnect on another node cancels a delayed will', async () => {
   assert.deepEqual(await receiveTexts(watcher, 1), ['second']);
 });
 
+test('an operator finds, explains, disconnects and deletes the clients of other nodes', async () => {
+  const list = async () =>
+    (await control(first, '-s', 'list_mqtt_sessions', '--search', 'far-')).match(/^far-\S+\t\S*\t\w+/gm);
+  const clean = await connect5(b, { clientId: 'far-clean' });
+  const kept = await subscriberOf(c, 'far', persistent('far-kept'));
+  await (await subscriberOf(b, 'far', persistent('far-away'))).disconnect();
+  await publishAll(a, 'far', 'command');
+  await eventually(['far-away\tguest\toffline', 'far-clean\tguest\tconnected', 'far-kept\tguest\tconnected'], list);
+  assert.match(await control(first, 'explain', 'client', 'far-away'), /the client sent DISCONNECT.*holds 1 message/s);
+  await control(first, 'close_connection', 'far-clean', 'enough');
+  await clean.closed();
+  assert.match(await control(first, 'delete_mqtt_sessions', '--search', 'far-'), /^Deleted 2 sessions/);
+  await kept.closed();
+  assert.deepEqual([await list(), await queueNames(new ApiClient(first.ports.management), 'far-')], [null, []]);
+});
+
 test('a frozen node does not block a takeover, and its other clients keep their sessions and wills', async () => {
   const watcher = await subscriberOf(a, 'frozen/will');
   const replaced = await subscriberOf(b, 'frozen/old', { clientId: 'frozen' });
-  const patient = await subscriberOf(b, 'frozen/news', { will: willOf('frozen/will', 'will') });
+  const patient = await subscriberOf(b, 'frozen/news', { clientId: 'patient', will: willOf('frozen/will', 'will') });
   process.kill(second.pid, 'SIGSTOP');
   let published: Promise<unknown>;
   try {
     const api = new ApiClient(first.ports.management);
     const isDown = (node: { name: string; running: boolean }) => node.name === second.nodeName && !node.running;
     await eventually(true, async () => (await api.ok('GET', '/api/nodes')).some(isDown));
+    const { items, silent_nodes: silent } = await api.ok('GET', '/api/mqtt/sessions?client_id=patient');
+    assert.deepEqual([items[0].state, silent], ['unknown', [second.nodeName]]);
     const client = await subscriberOf(a, 'frozen/new', { clientId: 'frozen' });
     published = client.publish('frozen/news', 'waited', { qos: 1 });
   } finally {
@@ -86,12 +104,16 @@ test('a frozen node does not block a takeover, and its other clients keep their 
 test('the other nodes take over the wills, sessions and shared subscriptions of a killed node', async () => {
   await subscriberOf(c, '$share/g/work', { will: willOf('work', 'will') });
   await subscriberOf(c, '$share/alone/work');
+  await connect5(c, persistent('victim'));
   await (await subscriberOf(c, 'work', persistent('survivor'))).disconnect();
   const member = await subscriberOf(a, '$share/g/work');
   process.kill(third.pid, 'SIGKILL');
   assert.deepEqual(await receiveTexts(member, 1), ['will']);
   await eventually([], () => queueNames(new ApiClient(first.ports.management), '$share/alone'));
   await publishAll(a, 'work', 'later');
+  const isExplained = async () =>
+    /its node '.*' failed or stopped/.test(await control(first, 'explain', 'client', 'victim'));
+  await eventually(true, isExplained);
   assert.deepEqual(await receiveTexts(await connect5(b, persistent('survivor')), 2), ['will', 'later']);
 });
 

@@ -159,7 +159,7 @@ test('a will is published unless the client disconnects normally or returns with
   }
 });
 
-test('the wills of a revoked or deleted user are not published, not even delayed ones', async () => {
+test('the wills of a revoked or deleted user are published at once, also delayed ones', async () => {
   const watcher = await subscriberOf(port, 'withdrawn');
   const withdrawals = [() => admin.logins.revoke('leaving'), () => api.ok('DELETE', '/api/users/leaving')];
   for (const [index, withdraw] of withdrawals.entries()) {
@@ -169,13 +169,13 @@ test('the wills of a revoked or deleted user are not published, not even delayed
     const connect = (id: string, delay: number, user = {}) =>
       connect5(port, { ...persistent(id), ...user, will: willOf('withdrawn', id, delay) });
     const ids = ['open', 'delayed', 'bystander'].map((id) => `${id}-${index}`);
-    const open = await connect(ids[0]!, 0, login);
+    const open = await connect(ids[0]!, 600 * index, login);
     (await connect(ids[1]!, 600, login)).destroy();
     (await connect(ids[2]!, 600)).destroy();
     await eventually(1, async () => (await api.ok('GET', '/api/connections/username/leaving')).length);
     await withdraw();
     await open.closed();
-    await api.ok('PUT', '/api/users/barrier', { password: 'p', tags: '' }); // follows the removals in the log
+    assert.deepEqual((await receiveTexts(watcher, 2)).sort(), [ids[1], ids[0]]);
     // A clean start publishes a waiting will.
     for (const clientId of ids) await connect5(port, { clientId });
     assert.deepEqual(await receiveTexts(watcher, 1), [ids[2]]);

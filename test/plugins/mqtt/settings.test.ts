@@ -3,9 +3,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keysSet } from '../../../node/config/config.ts';
-import { grantedExpiry } from '../../../node/plugins/mqtt/connection/terms.ts';
+import { grantedExpiry, termsOf } from '../../../node/plugins/mqtt/connection/terms.ts';
 import { portsOf } from '../../../node/plugins/mqtt/plugin.ts';
 import { mqttPorts, mqttSettings } from '../../../node/plugins/mqtt/settings.ts';
+import type { Connect } from '../../../proto/mqtt/packets.ts';
 import { catalogue, classic, configOf, portsText } from '../../config/plugin-settings.ts';
 
 test('a classic file is read without warnings and asks for the plugin', () => {
@@ -48,18 +49,17 @@ test('the session expiry is set in seconds or in milliseconds', () => {
   }
 });
 
-test('a session gets the expiry that it asks for unless there is a limit, and one of MQTT 3 gets a day', () => {
+test('a session gets the expiry that it asks for unless there is a limit, and one of MQTT 3 asks for no expiry', () => {
   const WEEK = 604_800;
   for (const [lines, expected] of [
-    [[], [WEEK, Infinity, 86_400]],
+    [[], [WEEK, Infinity, Infinity]],
     [['mqtt.max_session_expiry_interval_seconds=60'], [60, 60, 60]],
     [['mqtt.max_session_expiry_interval_seconds=infinity'], [WEEK, Infinity, Infinity]],
   ] as const) {
     const settings = configOf(...lines).read(mqttSettings);
-    assert.deepEqual(
-      [WEEK, 0xffff_ffff, null].map((asked) => grantedExpiry(asked, settings)),
-      expected,
-    );
+    const ofMqtt3 = { version: 4, clientId: 'c', isCleanStart: false, will: null, properties: {} } as Connect;
+    const granted = [WEEK, 0xffff_ffff].map((asked) => grantedExpiry(asked, settings));
+    assert.deepEqual([...granted, termsOf(ofMqtt3, settings).expirySeconds], expected);
   }
 });
 

@@ -16,6 +16,7 @@ import { LOG_FAULTS } from './log-faults.ts';
 import { RECORD_FAULTS } from './record-faults.ts';
 import { TASK_FAULTS } from './task-faults.ts';
 import { WAIT_FAULTS } from './wait-faults.ts';
+import { WILL_FAULTS } from './will-faults.ts';
 
 export const PLANTED: readonly PlantedFault[] = [
   ...LOG_FAULTS,
@@ -28,4 +29,5 @@ export const PLANTED: readonly PlantedFault[] = [
   ...DAMAGE_FAULTS,
   ...TASK_FAULTS,
   ...WAIT_FAULTS,
+  ...WILL_FAULTS,
 ];

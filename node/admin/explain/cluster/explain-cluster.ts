@@ -31,10 +31,17 @@ import {
   warning,
 } from '../finding.ts';
 import { availability } from '../queue/explain-queue.ts';
+import { withClientAdvice } from '../queue/explain-session.ts';
 import { explainZoneMajority } from '../queue/explain-zones.ts';
 import { leaderNameOf, missingCopiesOf } from '../queue/queue-facts.ts';
 import { exchangeStateOf } from '../route/exchange-facts.ts';
-import { explainExchange, messageCountOf, storeDown, typeMissing } from '../route/explain-exchange.ts';
+import {
+  type ExchangeState,
+  explainExchange,
+  messageCountOf,
+  storeDown,
+  typeMissing,
+} from '../route/explain-exchange.ts';
 import { explainFeatures } from './explain-features.ts';
 import { explainFaults, explainMajority, explainNode, explainRunning } from './explain-node.ts';
 import { FindingGroups } from './finding-groups.ts';
@@ -110,7 +117,7 @@ export class ClusterExplainer {
       typeMissing(type, lackingNodes),
       this.unavailableStores(vhost).get(name) ?? null,
       ...tasks.flatMap((task) => explainTask(task, this.parts.clock.wallMs())),
-      ...explainExchange(state),
+      ...this.explainKeys(state),
       incomplete,
     ]);
   }
@@ -230,11 +237,15 @@ export class ClusterExplainer {
       const exchange = vhost?.exchanges.get(name);
       if (vhost === undefined || exchange === undefined) continue;
       const state = await exchangeStateOf(vhost, exchange, keys, viewer, slices);
-      for (const finding of [typeMissing(state.type, lackingNodes), ...explainExchange(state)]) {
+      for (const finding of [typeMissing(state.type, lackingNodes), ...this.explainKeys(state)]) {
         if (finding === null || finding.severity === 'note') continue;
         groups.add(finding, { kind: 'exchange', vhost: vhostName, name }, messageCountOf(keys));
       }
     }
+  }
+
+  private explainKeys(state: ExchangeState): Finding[] {
+    return explainExchange(state).map((found) => withClientAdvice(found, state.name === this.parts.mqttExchange()));
   }
 
   private vhostsOf(vhostNames: readonly string[]): readonly Vhost[] {

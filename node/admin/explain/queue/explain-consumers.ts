@@ -88,7 +88,7 @@ function noConsumers(queue: QueueState): Finding | null {
   const { name, numbers, consumers, settings, isDeadLetterStore, isPaused } = queue;
   if (consumers.length > 0) return null;
   const ready = numbers?.ready ?? 0;
-  if (isSubscriptionQueue({ name })) return sessionOffline(ready);
+  if (isSubscriptionQueue({ name })) return sessionOffline(queue, ready);
   if (isPaused || (ready === 0 && numbers?.taken)) return note('no-consumers', 'The queue has no consumers.');
   if (ready === 0 && retriesOf(numbers?.work) > 0) {
     return warning('no-consumers', 'The queue has no consumers for its retries.', [], START_CONSUMER);

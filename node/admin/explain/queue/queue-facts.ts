@@ -1,6 +1,7 @@
 /**
  * Collects the state of a queue for `explain queue`: from the metadata, from its leader, and from the cluster.
  */
+
 import type { PolicyDefinition, QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
 import { nodeNameOf } from '../../../../cluster/metadata/node-names.ts';
 import type { EffectivePolicy, PolicySubject } from '../../../../cluster/metadata/policy-match.ts';
@@ -14,6 +15,7 @@ import type { RequeueLoop, WorkStatus } from '../../../broker/queue/queue.ts';
 import { queueArguments, streamSettings } from '../../../broker/queue/settings/arguments.ts';
 import { queueProblem } from '../../../broker/topology/definition-problems.ts';
 import type { Vhost } from '../../../broker/topology/vhost.ts';
+import { staleForMs } from '../../mqtt-sessions.ts';
 import type { Fields } from '../../objects/cluster-survey.ts';
 import { ExaminedPolicy } from '../../objects/policy-verdict.ts';
 import { overridesArgument } from '../../objects/queue-settings.ts';
@@ -81,7 +83,7 @@ export interface LeaderRows {
 
 /** Returns the state of a queue without policy verdicts, alarms and permissions. */
 export function queueStateOf(
-  { view, policies, replicas, clock }: Pick<ExplainParts, 'view' | 'policies' | 'replicas' | 'clock'>,
+  { view, policies, replicas, clock, time }: Pick<ExplainParts, 'view' | 'policies' | 'replicas' | 'clock' | 'time'>,
   vhost: Vhost,
   queue: LiveQueue,
   { numbers, consumers }: LeaderRows,
@@ -96,6 +98,7 @@ export function queueStateOf(
     type: definition.type,
     definitionProblem: queueProblem(definition),
     isPaused: definition.isPaused === true,
+    staleForMs: staleForMs(view, definition, time.nowMs()),
     seesContent: false,
     wallMs: clock.wallMs(),
     leader: leaderNameOf(view, definition),

@@ -111,6 +111,8 @@ export interface QueueState {
   /** The error in its definition, or null. */
   readonly definitionProblem: string | null;
   readonly isPaused: boolean;
+  /** For the queue of a stale MQTT session, the time for which its client has been offline. */
+  readonly staleForMs?: number | null;
   /** The asking user may read the messages of the queue, and so the keys of its groups. */
   readonly seesContent: boolean;
   readonly wallMs: number;

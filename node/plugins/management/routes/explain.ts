@@ -59,9 +59,10 @@ export const explainRoutes: readonly Route[] = [
     summary: 'Says why the publishers or consumers of a connection wait.',
     handle: async ({ params: { connection = '' }, query, user }, operations) => {
       const reader = new ObjectReader(query, operations);
-      // The name that an application has given is not unique, so it needs the right to see all connections.
-      if (!user.has('monitoring')) await ownClient(reader, 'connections', connection, user, 'monitoring');
-      return answerOf(await (await operations.explain()).connection(connection));
+      const own = user.has('monitoring')
+        ? null
+        : await ownClient(reader, 'connections', connection, user, 'monitoring');
+      return answerOf(await (await operations.explain()).connection(own?.name ?? connection));
     },
   }),
   route('GET', '/api/explain/policy/:vhost/:name', 'policymaker', {

@@ -53,6 +53,14 @@ export class MqttClient extends SingleChannelClient implements SessionClient, Ex
     this.deliveries = new Deliveries(this);
   }
 
+  get vhost(): string {
+    return this.identity.vhost;
+  }
+
+  get clientId(): string {
+    return this.terms.clientId;
+  }
+
   /** Exists while the connection is running. */
   get session(): ConnectedSession {
     return this.openSession!;
@@ -118,7 +126,27 @@ export class MqttClient extends SingleChannelClient implements SessionClient, Ex
     }
     this.isWillDue = reasonCode !== ReasonCode.success;
     this.context.node.log.info(`${this.identity.connectionName}: closed by the client`);
+    this.noteEnd('the client sent DISCONNECT');
     this.connection.end(true);
+  }
+
+  /** Remembers for operators why the connection is about to end. */
+  noteEnd(reason: string, reasonCode: number | null = null): void {
+    const { state } = this.connection;
+    if (state !== 'running' && state !== 'connecting') return;
+    const kind =
+      state === 'connecting' ? 'refused-connect' : reasonCode === ReasonCode.sessionTakenOver ? 'taken-over' : 'left';
+    this.context.history.add(this.vhost, this.clientId, kind, reason, this.identity.connectionName);
+  }
+
+  /** Disconnects the client, and ends its session without its will. Resolves when the session has ended. */
+  discard(): Promise<void> {
+    const { vhost, clientId, context } = this;
+    this.isWillDue = false;
+    this.expirySeconds = 0;
+    this.close('an operator deleted the session');
+    context.history.add(vhost, clientId, 'session-ended', 'an operator deleted it');
+    return context.sessions.whenClosed(vhost, clientId);
   }
 
   /** Called once, when the connection ends. */

@@ -31,6 +31,7 @@ import { identityOf, LoginRefused, logIn } from '../../../network/login.ts';
 import { ProtocolConnection, printable } from '../../../network/protocol-connection.ts';
 import type { LeftInput, MqttGreeting, Newcomer } from '../../../network/relay.ts';
 import type { MqttContext } from '../context.ts';
+import { PROTOCOL_LABELS } from '../interfaces/operators.ts';
 import { expectedError } from '../reason-codes.ts';
 import type { Opening } from './admission.ts';
 import { MqttClient } from './client.ts';
@@ -42,7 +43,6 @@ import { connackProperties, type Terms, termsOf } from './terms.ts';
 const SILENT_INTERVALS_MAX = 1.5;
 /** Size of a CONNACK without properties. It is the limit for a client whose own limit could not be read. */
 const BARE_CONNACK_BYTES = 5;
-const PROTOCOL_LABELS = { 3: 'mqtt310', 4: 'mqtt311', 5: 'mqtt50' } as const;
 
 export class MqttConnection extends ProtocolConnection implements PacketSink, Newcomer {
   readonly context: MqttContext;
@@ -236,6 +236,7 @@ export class MqttConnection extends ProtocolConnection implements PacketSink, Ne
       return;
     }
     const { reasonCode } = error;
+    this.client?.noteEnd(error.message, reasonCode);
     if (cause instanceof LoginRefused) this.warn(cause.message);
     else if (!(error instanceof MissingExchange))
       this.warn(`closed with 0x${reasonCode.toString(16)}: ${error.message}`);
@@ -253,6 +254,11 @@ export class MqttConnection extends ProtocolConnection implements PacketSink, Ne
   warn(text: string): void {
     const client = this.terms === null ? 'MQTT client' : `MQTT client '${printable(this.terms.clientId)}'`;
     this.context.node.log.warning(`${connectionName(this.socket)}: ${client}: ${printable(text)}`);
+  }
+
+  protected override drop(reason: string): void {
+    this.client?.noteEnd(reason);
+    super.drop(reason);
   }
 
   protected onLoginTimeout(): void {

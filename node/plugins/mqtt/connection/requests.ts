@@ -96,6 +96,7 @@ export class Requests implements Flushable, AlarmListener {
     input.resume('backlog');
     if (input.endCause === null || !input.isReading) return;
     if (connection.state !== 'leaving') connection.warn(`connection lost: ${input.endCause}`);
+    this.client.noteEnd(`the connection was lost: ${input.endCause}`);
     connection.end();
   }
 

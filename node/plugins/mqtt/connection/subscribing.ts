@@ -26,7 +26,7 @@ export async function subscribe(client: MqttClient, packets: readonly Subscribe[
   const replays = subscriptions.map((): SubscriptionRequest | null => null);
   client.deliveries.replay.expect();
   const filters = subscriptions.map(({ filter }) => filter);
-  const reasons = await changeAll(client, 'SUBSCRIBE', filters, async (filter, index) => {
+  const subscribeTo = async (filter: string, index: number): Promise<number> => {
     const { qos, isNoLocal, isRetainAsPublished, retainHandling, subscriptionId } = subscriptions[index]!;
     const split = splitSharedFilter(filter);
     if (client.context.topics.routingKeyOf(split.filter) === null) return ReasonCode.topicFilterInvalid;
@@ -50,7 +50,12 @@ export async function subscribe(client: MqttClient, packets: readonly Subscribe[
     });
     if (isValid && !isShared && (retainHandling === 0 || (retainHandling === 1 && isNew))) replays[index] = request;
     return qos;
-  });
+  };
+  const onRefused = (filter: string, reason: string): void =>
+    client.context.history.add(client.vhost, client.clientId, 'refused-subscription', reason, filter);
+  const reasons = await changeAll(client, 'SUBSCRIBE', filters, subscribeTo, onRefused);
+  const invalid = filters[reasons.indexOf(ReasonCode.topicFilterInvalid)];
+  if (invalid !== undefined) onRefused(invalid, 'the topic filter is invalid or too long');
   for (const { packetId, subscriptions } of packets) {
     client.connection.send(subackPacket(version, packetId, reasons.splice(0, subscriptions.length)));
   }
@@ -78,11 +83,13 @@ async function changeAll(
   packetName: string,
   filters: readonly string[],
   change: (filter: string, index: number) => Promise<number>,
+  onRefused = (_filter: string, _reason: string): void => {},
 ): Promise<number[]> {
   const reasons: number[] = [];
   let firstError: MqttError | null = null;
-  const reasonOf = (cause: unknown): number => {
+  const reasonOf = (filter: string, cause: unknown): number => {
     const error = expectedError(cause);
+    if (!connection.isEnded) onRefused(filter, error.message);
     if (firstError === null && !connection.isEnded) connection.warn(`${packetName} refused: ${error.message}`);
     firstError ??= error;
     return error.reasonCode;
@@ -90,7 +97,10 @@ async function changeAll(
   while (reasons.length < filters.length && !connection.isEnded) {
     const batch = new Map<string, Promise<number>>();
     for (let i = reasons.length; i < filters.length && batch.size < BATCH_MAX && !batch.has(filters[i]!); i++) {
-      batch.set(filters[i]!, change(filters[i]!, i).catch(reasonOf));
+      batch.set(
+        filters[i]!,
+        change(filters[i]!, i).catch((cause: unknown) => reasonOf(filters[i]!, cause)),
+      );
     }
     reasons.push(...(await Promise.all(batch.values())));
     // Unchanged and refused filters need no commit. Without a pause, many of them would block the event loop.

@@ -13,7 +13,6 @@ import { IN_FLIGHT_MAX } from '../delivery/in-flight.ts';
 import type { MqttSettings } from '../settings.ts';
 
 const NEVER_EXPIRES = 0xffff_ffff;
-const DAY_SECONDS = 86_400;
 
 export interface Terms {
   readonly version: ProtocolVersion;
@@ -43,7 +42,7 @@ export function termsOf(connect: Connect, settings: MqttSettings): Terms {
     isBridge,
     hasWill: connect.will !== null,
     keepAliveSeconds: grantedKeepAlive(connect, settings.keepAliveSecondsMax),
-    expirySeconds: grantedExpiry(isKept ? null : (properties.sessionExpirySeconds ?? 0), settings),
+    expirySeconds: grantedExpiry(isKept ? NEVER_EXPIRES : (properties.sessionExpirySeconds ?? 0), settings),
     inFlightMax: Math.min(
       settings.prefetch || IN_FLIGHT_MAX,
       properties.receiveMaximum ?? IN_FLIGHT_MAX,
@@ -55,9 +54,7 @@ export function termsOf(connect: Connect, settings: MqttSettings): Terms {
   };
 }
 
-/** @param seconds null for a persistent session of MQTT 3, whose client cannot ask */
-export function grantedExpiry(seconds: number | null, { sessionExpirySecondsMax: limit }: MqttSettings): number {
-  if (seconds === null) return limit ?? DAY_SECONDS;
+export function grantedExpiry(seconds: number, { sessionExpirySecondsMax: limit }: MqttSettings): number {
   return Math.min(seconds === NEVER_EXPIRES ? Infinity : seconds, limit ?? Infinity);
 }
 

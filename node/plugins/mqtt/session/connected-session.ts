@@ -10,14 +10,16 @@ import { subscriberOf } from '../../../../cluster/metadata/subscription-queue.ts
 import { whenDecided } from '../../../access/access.ts';
 import { isLoginOf } from '../../../access/user-names.ts';
 import { Refusal } from '../../../broker/base/refusal.ts';
+import type { Identity } from '../../../broker/front-end/session.ts';
 import { checkPermission } from '../../../broker/publishing/permissions.ts';
 import { bindingRefusal } from '../../../broker/sessions/queue-rights.ts';
 import type { SessionClient, SessionEnding, SessionRequest, SubscriptionRequest } from '../interfaces/sessions.ts';
 import { ATTEMPTS_MAX, type SessionsContext } from './context.ts';
 import type { Locks } from './locks.ts';
 import { type OfflineSessions, RETRY_MS } from './offline-sessions.ts';
-import { checkLeftMessages, deleteQueues, ignoreRefusal, queuesOf } from './queues.ts';
+import { checkLeftMessages, deleteQueues, idOf, ignoreRefusal, queuesOf } from './queues.ts';
 import {
+  askedExpiry,
   connectedRecord,
   dueAtMs,
   endRecord,
@@ -31,7 +33,7 @@ import { Subscriber } from './subscriber.ts';
 import { checkReadable, checkSubscription, type Subscription, storedSubscriptions } from './subscription.ts';
 import { SubscriptionTable } from './subscription-table.ts';
 import type { Claim, Takeover } from './takeover.ts';
-import { isWillAllowed } from './will.ts';
+import { willLeftBy } from './will.ts';
 
 const SUBSCRIPTIONS_PER_TURN = 256;
 
@@ -40,6 +42,8 @@ export interface SessionServices extends SessionsContext {
   readonly locks: Locks;
   readonly takeover: Takeover;
   readonly offline: OfflineSessions;
+  /** The connections whose login was revoked. */
+  readonly revoked: WeakSet<Identity>;
 }
 
 /** Calls for different filters may overlap. `close` may be called while they are pending. */
@@ -148,20 +152,22 @@ export class ConnectedSession {
   private async start(): Promise<boolean> {
     const { services, request, claim } = this;
     await this.checkHolder();
+    while (services.offline.isWillElsewhere(claim.key)) await this.awaitWill();
     let previous = services.offline.read(claim.key);
     const queues = queuesOf(services, request);
     const nowMs = previous === null ? 0 : services.offline.timeOf(previous);
     // Durable queues without a record come from imported definitions.
-    const exists = previous === null ? queues.some((queue) => queue.isDurable) : endsAtMs(previous) > nowMs;
+    const exists = previous === null ? queues.some((queue) => queue.isDurable) : endsAtMs(services, previous) > nowMs;
     this.isPresent = exists && !request.isCleanStart;
     // The previous connection may have subscribed since the first check.
     if (exists && !this.isPresent && !isAbandoned(services, request)) await checkEnding(services, request);
-    if (previous !== null && (!this.isPresent || dueAtMs(previous) <= nowMs)) {
+    if (previous !== null && (!this.isPresent || dueAtMs(services, previous) <= nowMs)) {
       previous = await services.offline.publishWill(claim.key, previous);
       if (previous === null) return false;
     }
+    await services.offline.withdrawWill(claim.key);
     if (this.isPresent) {
-      this.expirySecondsIfRefused = previous?.expirySeconds ?? Infinity;
+      this.expirySecondsIfRefused = previous === null ? Infinity : askedExpiry(previous);
       const table = await loadSubscriptions(services, request);
       if (!(await this.putResumed(connectedRecord(services, request, previous)))) return false;
       this.subscriber = new Subscriber(services, request, this.client, table);
@@ -180,6 +186,16 @@ export class ConnectedSession {
     if (request.expirySeconds === 0 && request.will === null) return true;
     request.broker.checkRoom('new session');
     return services.offline.put(claim.key, connectedRecord(services, request, null));
+  }
+
+  /** Waits a moment for the node that is publishing the previous will. The time limit of the login ends the repetitions. */
+  private async awaitWill(): Promise<void> {
+    const { offline, takeover } = this.services;
+    await offline.awaitChange(this.claim.key);
+    if (this.client.hasLeft) throw new Refusal('unavailable', 'the client has closed the connection');
+    // The claim makes that node withdraw a will that waits for a queue.
+    if (offline.isWillElsewhere(this.claim.key)) await takeover.announce(this.claim);
+    await this.checkHolder();
   }
 
   private get isOwner(): boolean {
@@ -232,8 +248,8 @@ export class ConnectedSession {
         queues.filter((queue) => !queue.isDurable),
       );
     }
-    const hasWill = isWillDue && (await isWillAllowed(services, this.request.broker.identity, record));
-    const will = hasWill ? record.will : null;
+    const { identity } = this.request.broker;
+    const will = isWillDue ? await willLeftBy(services, identity, record, services.revoked.has(identity)) : null;
     await services.offline.save(key, { ...record, will, expirySeconds: storedExpiry(expirySeconds) });
   }
 }
@@ -257,7 +273,7 @@ function checkQueues(context: SessionsContext, request: SessionRequest): void {
  */
 async function checkEnding(context: SessionsContext, request: SessionRequest): Promise<void> {
   let count = 0;
-  for (const subscription of storedSubscriptions(context, request)) {
+  for (const subscription of storedSubscriptions(context, idOf(request))) {
     if (subscription.binding.user === request.broker.identity.user) continue;
     await whenDecided(() => checkReadable(request, subscription));
     if (++count % SUBSCRIPTIONS_PER_TURN === 0) await nextTurn();
@@ -285,7 +301,7 @@ function isAbandoned(context: SessionsContext, request: SessionRequest): boolean
 }
 
 function usersOf(context: SessionsContext, request: SessionRequest): string[] {
-  const users = Array.from(storedSubscriptions(context, request), ({ binding }) => binding.user);
+  const users = Array.from(storedSubscriptions(context, idOf(request)), ({ binding }) => binding.user);
   return users.length > 0 ? users : queuesOf(context, request).map(({ user }) => user);
 }
 
@@ -297,7 +313,7 @@ function mayBeResumed(context: SessionsContext, request: SessionRequest): boolea
 /** @throws Refusal access-refused unless the user is allowed to create each of the stored subscriptions */
 async function loadSubscriptions(context: SessionsContext, request: SessionRequest): Promise<SubscriptionTable> {
   const table = new SubscriptionTable();
-  for (const subscription of storedSubscriptions(context, request)) {
+  for (const subscription of storedSubscriptions(context, idOf(request))) {
     await whenDecided(() => checkSubscription(request, subscription));
     table.set(subscription, true);
     if (table.size % SUBSCRIPTIONS_PER_TURN === 0) await nextTurn();

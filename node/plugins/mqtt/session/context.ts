@@ -7,11 +7,12 @@ import type { PeerQuestions } from '../../../admin/peers/peer-questions.ts';
 import { Refusal } from '../../../broker/base/refusal.ts';
 import type { Broker } from '../../../broker/broker.ts';
 import type { ConnectionLog } from '../../../network/front-end-context.ts';
+import type { ClientHistory } from '../history.ts';
 import type { TopicMapping } from '../mapping/topic-mapping.ts';
 import type { RetainedStore } from '../retained/retained-store.ts';
 
 export interface SessionsContext {
-  readonly broker: Pick<Broker, 'clock' | 'openDeclaringSession' | 'topology'>;
+  readonly broker: Pick<Broker, 'clock' | 'connections' | 'openDeclaringSession' | 'topology'>;
   readonly access: Pick<OpenAccess, 'isDeleted'>;
   readonly metadata: MetadataClient;
   readonly nodeId: string;
@@ -23,6 +24,9 @@ export interface SessionsContext {
   readonly mapping: TopicMapping;
   readonly exchange: string;
   readonly durableQueueType: 'classic' | 'quorum';
+  /** The setting `mqtt.max_session_expiry_interval_seconds`. */
+  readonly expirySecondsMax: number | null;
+  readonly history: ClientHistory;
   readonly log: ConnectionLog;
 }
 
@@ -30,7 +34,10 @@ export interface SessionsContext {
 export const ATTEMPTS_MAX = 10;
 
 /** @throws Refusal unavailable if the metadata log accepts no changes */
-export async function propose({ metadata }: SessionsContext, command: Command): Promise<CommandReply> {
+export async function propose(
+  { metadata }: Pick<SessionsContext, 'metadata'>,
+  command: Command,
+): Promise<CommandReply> {
   try {
     return await metadata.propose(command);
   } catch (error) {

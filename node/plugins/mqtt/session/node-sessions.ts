@@ -5,28 +5,28 @@
 import { type BindingDefinition, type Change, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { subscriberOf } from '../../../../cluster/metadata/subscription-queue.ts';
 import type { MetadataListener } from '../../../../cluster/metadata-client.ts';
+import { isLoginOf } from '../../../access/user-names.ts';
 import type { SessionClient, SessionRequest } from '../interfaces/sessions.ts';
 import { ConnectedSession, type SessionServices } from './connected-session.ts';
 import { type SessionsContext, waitAtMost } from './context.ts';
 import { Locks } from './locks.ts';
 import { OfflineSessions } from './offline-sessions.ts';
 import { Takeover } from './takeover.ts';
-import { dropWills } from './will.ts';
+import { hastenWills } from './will.ts';
 
 /** Longest wait for sessions to close at a stop. Another node, or the next start, handles the remaining ones. */
 const STOP_WAIT_MS = 2000;
+/** Longest further wait for the wills that are published by then. */
+const WILLS_WAIT_MS = 3000;
 
 export class NodeSessions implements MetadataListener {
   private readonly services: SessionServices;
 
   constructor(context: SessionsContext) {
     const locks = new Locks();
-    this.services = {
-      ...context,
-      locks,
-      takeover: new Takeover(context, locks),
-      offline: new OfflineSessions(context, locks),
-    };
+    const offline = new OfflineSessions(context, locks);
+    const takeover = new Takeover(context, locks, (key) => void offline.withdrawWill(key));
+    this.services = { ...context, locks, takeover, offline, revoked: new WeakSet() };
   }
 
   start(): void {
@@ -38,6 +38,7 @@ export class NodeSessions implements MetadataListener {
   async stop(): Promise<void> {
     this.services.offline.stop();
     await waitAtMost(STOP_WAIT_MS, this.services.locks.allReleased());
+    await waitAtMost(WILLS_WAIT_MS, this.services.offline.finishWills());
   }
 
   /**
@@ -48,8 +49,16 @@ export class NodeSessions implements MetadataListener {
     return ConnectedSession.open(this.services, request, client);
   }
 
-  dropWills(user: string): Promise<void> {
-    return dropWills(this.services, user);
+  /** Resolves when the present connection with this id has closed its session. */
+  whenClosed(vhost: string, clientId: string): Promise<void> {
+    return this.services.locks.released(rowKey(vhost, clientId));
+  }
+
+  /** Makes the wills of a user due as soon as its connections have closed. Call it before closing them. */
+  onRevoked(user: string): Promise<void> {
+    const { broker, revoked } = this.services;
+    for (const { identity } of broker.connections.all()) if (isLoginOf(user, identity)) revoked.add(identity);
+    return hastenWills(this.services, user);
   }
 
   onChanges(changes: readonly Change[]): void {
@@ -64,7 +73,7 @@ export class NodeSessions implements MetadataListener {
         if (key === nodeId && before?.isUp === false) takeover.announceAll();
         void offline.scheduleAll();
       } else if (table === 'users' && after === null) {
-        queueMicrotask(() => void this.dropWills(key));
+        queueMicrotask(() => void hastenWills(this.services, key));
       } else if (table === 'bindings' && before !== null && after === null) {
         this.onUnbound(before);
       }

@@ -4,33 +4,46 @@
  * Only the node that owns a record does this. If the owner is dead or has restarted, every node tries to become the
  * owner, and a check of the record's version lets only one succeed.
  *
- * A will takes three steps: write the record, publish, and remove the will from the record. The first write fails on a
- * node that has missed a change of the record. A crash before the last write publishes the will twice.
+ * A will takes three steps: mark it in the record as `isSent`, publish it, and remove it from the record. The first
+ * write fails on a node that has missed a change of the record.
  *
- * While a will waits for a queue, it stays in its record until the client returns. So it also outlasts this node.
- * Its mark `isSent` keeps the node to which the client returns from publishing it again.
+ * The rule of wills: a marked will belongs to the node that has marked it, until that node removes it or has ended. No
+ * other node publishes it, and no connection with its client id begins. So a will is published once, and before the
+ * messages of the next connection. A crash before the last step publishes it twice.
+ *
+ * While a will waits for a queue, it stays in its record, so it also outlasts this node. It is withdrawn when the client
+ * returns.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { type MqttSessionRecord, rowKey } from '../../../../cluster/metadata/definitions.ts';
+import {
+  type MqttSessionRecord,
+  type NodeDefinition,
+  rowKey,
+  type StoredWill,
+} from '../../../../cluster/metadata/definitions.ts';
 import { hasFeature } from '../../../../cluster/metadata/features.ts';
+import { nodeNameOf } from '../../../../cluster/metadata/node-names.ts';
 import { isOnlySilent } from '../../../../cluster/metadata/state.ts';
 import { pausedMs } from '../../../../proto/base/time/clock.ts';
 import { BrokerClock } from '../../../base/broker-clock.ts';
+import { duration } from '../../../base/words.ts';
 import { DeadlineHeap, type DeadlineItem } from '../../../broker/base/deadlines.ts';
 import { Refusal } from '../../../broker/base/refusal.ts';
-import type { SessionsContext } from './context.ts';
+import { type SessionsContext, waitAtMost } from './context.ts';
 import type { Locks } from './locks.ts';
-import { dueAtMs, endRecord, endsAtMs, isAlone, putRecord } from './records.ts';
-import { publishWill } from './will.ts';
+import { dueAtMs, endRecord, endsAtMs, isAlone, lifetimeMs, putRecord } from './records.ts';
+import { publishWill, type WaitingWill } from './will.ts';
 
 export const RETRY_MS = 1000;
 /** Maximum number of sessions that are updated at the same time, for example after the death of a node. */
 const UPDATES_MAX = 128;
 const RECORDS_PER_TURN = 1000;
+/** A node of an earlier release keeps its mark for as long as a queue is down, so no connection waits for it. */
+const WITHDRAWING_RELEASE = '0.18';
 
 /** A published will that is still in its record. */
-interface SentWill {
+interface SentWill extends WaitingWill {
   /** Identifies the connection that has left it. */
   readonly disconnectedAtMs: number | null;
   /** `outliving`: it still waits, but its session has ended. */
@@ -47,7 +60,10 @@ export class OfflineSessions {
   /** Changed records that the metadata has not accepted yet. */
   private readonly unsaved = new Map<string, MqttSessionRecord>();
   private readonly sentWills = new Map<string, SentWill>();
+  /** The connections that wait in `awaitChange`. */
+  private readonly watchers = new Map<string, () => void>();
   private readonly startedAtMs: number;
+  private isLeaving = false;
   private updates = 0;
 
   constructor(context: SessionsContext, locks: Locks) {
@@ -110,16 +126,18 @@ export class OfflineSessions {
    * @throws Refusal
    */
   async publishWill(key: string, record: MqttSessionRecord): Promise<MqttSessionRecord | null> {
-    if (record.will === null || this.sentWillOf(key, record) !== null || this.waitsElsewhere(key))
+    const { will } = record;
+    if (will === null || this.sentWillOf(key, record) !== null || this.senderOf(key) !== null)
       return { ...record, will: null };
-    const { isSent: _, ...will } = record.will;
-    const owned = isAlone(this.context) ? record : await this.confirmOwnership(key, { ...record, will });
+    const owned = isAlone(this.context) ? record : await this.confirmOwnership(key, this.marked(record, will));
     if (owned === null) return null;
+    if (this.isLeaving) throw new Refusal('unavailable', 'the node is stopping');
     const published = { ...owned, will: null };
     this.keep(key, published);
+    this.context.history.willCount++;
     const waiting = await publishWill(this.context, owned, will);
     if (waiting === null) return published;
-    const sent: SentWill = { disconnectedAtMs: owned.disconnectedAtMs, state: 'waiting' };
+    const sent: SentWill = { ...waiting, disconnectedAtMs: owned.disconnectedAtMs, state: 'waiting' };
     this.sentWills.set(key, sent);
     void waiting.ended.then(() => {
       sent.state = 'ended';
@@ -128,13 +146,51 @@ export class OfflineSessions {
     return published;
   }
 
-  /** Returns whether another node has published the will of a record, and still runs. */
-  private waitsElsewhere(key: string): boolean {
+  /** Withdraws a will that this node has published, and that waits for a queue. Resolves when it can no longer arrive. */
+  async withdrawWill(key: string): Promise<void> {
+    const sent = this.sentWills.get(key);
+    sent?.withdraw();
+    await sent?.ended;
+  }
+
+  /** Returns whether a connection must wait for another node to finish the will of the previous one. */
+  isWillElsewhere(key: string): boolean {
+    const sender = this.senderOf(key);
+    return sender !== null && sender.version.localeCompare(WITHDRAWING_RELEASE, 'en', { numeric: true }) >= 0;
+  }
+
+  /** Waits for a change of the record or of the nodes, but at most `RETRY_MS`. The caller holds the lock. */
+  async awaitChange(key: string): Promise<void> {
+    await waitAtMost(RETRY_MS, new Promise<void>((resolve) => this.watchers.set(key, resolve)));
+    this.watchers.delete(key);
+  }
+
+  /** Publishes no further wills. Resolves when the published ones have left their records, so that no node repeats them. */
+  async finishWills(): Promise<void> {
+    this.isLeaving = true;
+    const { view } = this.context.metadata;
+    const keys = this.unsaved.keys().filter((key) => view.get('mqttSessions', key)?.will?.isSent === true);
+    await Promise.all(keys.map((key) => this.locks.released(key)));
+  }
+
+  /** Returns the other node that has marked the will of a record, unless that node has ended. */
+  private senderOf(key: string): NodeDefinition | null {
     const { metadata, nodeId } = this.context;
     const stored = metadata.view.get('mqttSessions', key);
-    if (stored?.will?.isSent !== true || stored.owner.nodeId === nodeId) return false;
-    const node = metadata.view.get('nodes', stored.owner.nodeId);
-    return node?.incarnation === stored.owner.incarnation && node.isUp !== false;
+    return stored?.will?.isSent === true && stored.owner.nodeId !== nodeId ? this.livingOwnerOf(stored) : null;
+  }
+
+  /** Returns null if other nodes may take over the record. A silent node may still have the client, or send its will. */
+  private livingOwnerOf({ owner, disconnectedAtMs, will }: MqttSessionRecord): NodeDefinition | null {
+    const { view } = this.context.metadata;
+    const node = view.get('nodes', owner.nodeId);
+    if (node?.incarnation !== owner.incarnation) return null;
+    const isBusy = disconnectedAtMs === null || will?.isSent === true;
+    return node.isUp !== false || (isBusy && isOnlySilent(view, node.nodeId)) ? node : null;
+  }
+
+  private marked(record: MqttSessionRecord, will: StoredWill): MqttSessionRecord {
+    return { ...record, will: hasFeature(this.context.metadata.view, 'sent_wills') ? { ...will, isSent: true } : will };
   }
 
   private sentWillOf(key: string, record: MqttSessionRecord | null): SentWill | null {
@@ -150,15 +206,17 @@ export class OfflineSessions {
   async save(key: string, record: MqttSessionRecord): Promise<void> {
     const nowMs = this.timeOf(record);
     this.keep(key, record);
-    const rest = dueAtMs(record) <= nowMs ? await this.publishWill(key, record) : record;
+    const rest = dueAtMs(this.context, record) <= nowMs ? await this.publishWill(key, record) : record;
     if (rest === null) return;
     const sent = this.sentWillOf(key, record);
-    const mark = hasFeature(this.context.metadata.view, 'sent_wills') && { isSent: true };
-    const will = sent === null || sent.state === 'ended' ? rest.will : { ...record.will!, ...mark };
-    if (endsAtMs(rest) > nowMs) await this.put(key, { ...rest, will });
-    else if ((await endRecord(this.context, rest)) && sent?.state === 'waiting') {
-      sent.state = 'outliving';
-      await this.put(key, { ...rest, will, version: 0, sharedQueues: [] });
+    const isWaiting = sent !== null && sent.state !== 'ended';
+    const next = isWaiting ? this.marked(rest, record.will!) : rest;
+    if (endsAtMs(this.context, rest) > nowMs) await this.put(key, next);
+    else if (await endRecord(this.context, rest, isWaiting ? next.will : null)) {
+      if (sent?.state === 'waiting') sent.state = 'outliving';
+      const keptMs = lifetimeMs(this.context, rest);
+      const reason = `it expired after ${duration(keptMs)} without a connection`;
+      if (keptMs > 0) this.context.history.add(rest.vhost, rest.clientId, 'session-ended', reason);
     }
   }
 
@@ -166,7 +224,11 @@ export class OfflineSessions {
   schedule(key: string, delayMinMs = 0): void {
     const stored = this.context.metadata.view.get('mqttSessions', key);
     if (this.unsavedOf(key, stored) === null) this.unsaved.delete(key);
-    if (!this.locks.isHeld(key) && this.sentWillOf(key, stored) === null) this.sentWills.delete(key);
+    if (!this.locks.isHeld(key) && this.sentWillOf(key, stored) === null) {
+      this.sentWills.get(key)?.withdraw();
+      this.sentWills.delete(key);
+    }
+    this.watchers.get(key)?.();
     const delayMs = Math.max(delayMinMs, this.locks.isHeld(key) ? Infinity : this.delayMsOf(key));
     const item = this.deadlines.get(key) ?? { deadlineIndex: -1, deadlineAtMs: 0, advance: () => this.onDue(key) };
     if (delayMs === Infinity) this.deadlines.delete(key);
@@ -204,16 +266,11 @@ export class OfflineSessions {
     const stored = metadata.view.get('mqttSessions', key);
     if (stored === null) return Infinity;
     if (metadata.view.get('nodes', nodeId)?.isUp === false) return Infinity;
-    const node = metadata.view.get('nodes', stored.owner.nodeId);
-    // The client of a silent node may still be connected.
-    const mayRun =
-      node?.isUp !== false || (stored.disconnectedAtMs === null && isOnlySilent(metadata.view, node.nodeId));
-    const isOwnerAlive = node?.incarnation === stored.owner.incarnation && mayRun;
-    if (isOwnerAlive && node.nodeId !== nodeId) return Infinity;
+    if (stored.owner.nodeId !== nodeId && this.livingOwnerOf(stored) !== null) return Infinity;
     if (stored.disconnectedAtMs === null || this.unsaved.has(key)) return 0;
     const state = this.sentWillOf(key, stored)?.state;
     if (state === 'outliving') return Infinity;
-    return (state === 'waiting' ? endsAtMs(stored) : dueAtMs(stored)) - this.timeOf(stored);
+    return (state === 'waiting' ? endsAtMs : dueAtMs)(this.context, stored) - this.timeOf(stored);
   }
 
   private onDue(key: string): void {
@@ -248,6 +305,13 @@ export class OfflineSessions {
   private async update(key: string): Promise<void> {
     await this.context.metadata.catchUp();
     const record = this.read(key);
-    if (record !== null && this.delayMsOf(key) <= 0) await this.save(key, record);
+    if (record === null || this.delayMsOf(key) > 0) return;
+    const { metadata, history } = this.context;
+    const stored = metadata.view.get('mqttSessions', key)!;
+    if (stored.disconnectedAtMs === null && this.livingOwnerOf(stored) === null) {
+      const name = nodeNameOf(metadata.view, stored.owner.nodeId);
+      history.add(record.vhost, record.clientId, 'left', `its node '${name}' failed or stopped`);
+    }
+    await this.save(key, record);
   }
 }

@@ -4,10 +4,10 @@
  */
 
 import { type QueueDefinition, rowKey } from '../../../../cluster/metadata/definitions.ts';
-import { SESSION_QUEUE_KINDS, sessionQueueName } from '../../../../cluster/metadata/mqtt/apply-session.ts';
 import { durableQueueArguments } from '../../../../cluster/metadata/subscription-queue.ts';
 import { fieldTable } from '../../../../proto/amqp091/plain-table.ts';
 import { whenDecided } from '../../../access/access.ts';
+import { queuesOfSession, type SessionId } from '../../../admin/mqtt-sessions.ts';
 import { accessRefused, Refusal } from '../../../broker/base/refusal.ts';
 import type { Queue } from '../../../broker/queue/queue.ts';
 import { replyTo } from '../../../network/consuming/ask-queue.ts';
@@ -16,12 +16,13 @@ import { propose, type SessionsContext, waitAtMost } from './context.ts';
 
 const COUNT_WAIT_MS = 5000;
 
+export function idOf({ broker, clientId }: SessionRequest): SessionId {
+  return { vhost: broker.identity.vhost, clientId };
+}
+
 /** Returns the existing queues of a client id, without those of shared subscriptions. */
-export function queuesOf({ metadata }: SessionsContext, { broker, clientId }: SessionRequest): QueueDefinition[] {
-  const { vhost } = broker.identity;
-  return SESSION_QUEUE_KINDS.flatMap(
-    (kind) => metadata.view.get('queues', rowKey(vhost, sessionQueueName(clientId, kind))) ?? [],
-  );
+export function queuesOf({ metadata }: SessionsContext, request: SessionRequest): QueueDefinition[] {
+  return queuesOfSession(metadata.view, idOf(request));
 }
 
 /**

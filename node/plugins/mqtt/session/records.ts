@@ -2,11 +2,19 @@
  * Reads and changes the records of sessions in the metadata. A change returns false if another node has changed the
  * record since it was read, and throws a `Refusal` if the metadata is unavailable.
  */
-import { type MqttSessionRecord, rowKey } from '../../../../cluster/metadata/definitions.ts';
+import { type MqttSessionRecord, rowKey, type StoredWill } from '../../../../cluster/metadata/definitions.ts';
 import { Refusal } from '../../../broker/base/refusal.ts';
 import type { SessionRequest } from '../interfaces/sessions.ts';
 import { propose, type SessionsContext } from './context.ts';
 import { storedWillOf } from './will.ts';
+
+/**
+ * The expiry interval that 0.17 and RabbitMQ give a persistent session of MQTT 3, whose client asks for no expiry. A
+ * record with exactly this value therefore has none. A day that a client does ask for is stored as one second more.
+ */
+const FORMER_DEFAULT_SECONDS = 86_400;
+
+type ExpiryLimit = Pick<SessionsContext, 'expirySecondsMax'>;
 
 /** Returns true on a single node. Only the holder of a client id's lock can then change its record. */
 export function isAlone({ metadata }: SessionsContext): boolean {
@@ -37,18 +45,30 @@ export function connectedRecord(
 }
 
 export function storedExpiry(seconds: number): number | null {
+  if (seconds === FORMER_DEFAULT_SECONDS) return seconds + 1;
   return Number.isFinite(seconds) ? Math.ceil(seconds) : null;
 }
 
+/** Returns the expiry interval that the client has asked for, or Infinity. */
+export function askedExpiry({ expirySeconds }: MqttSessionRecord): number {
+  return expirySeconds === null || expirySeconds === FORMER_DEFAULT_SECONDS ? Infinity : expirySeconds;
+}
+
+/** Returns the time for which the session outlasts its connection, or Infinity. A new limit applies to stored sessions too. */
+export function lifetimeMs({ expirySecondsMax }: ExpiryLimit, record: MqttSessionRecord): number {
+  return Math.min(askedExpiry(record), expirySecondsMax ?? Infinity) * 1000;
+}
+
 /** Returns the message time at which the session ends, or Infinity. */
-export function endsAtMs({ disconnectedAtMs, expirySeconds }: MqttSessionRecord): number {
-  return (disconnectedAtMs ?? Infinity) + (expirySeconds ?? Infinity) * 1000;
+export function endsAtMs(limit: ExpiryLimit, record: MqttSessionRecord): number {
+  return (record.disconnectedAtMs ?? Infinity) + lifetimeMs(limit, record);
 }
 
 /** Returns the message time at which the will is due or the session ends, whichever is first. */
-export function dueAtMs(record: MqttSessionRecord): number {
-  const willAtMs = (record.disconnectedAtMs ?? Infinity) + (record.will?.delaySeconds ?? Infinity) * 1000;
-  return Math.min(willAtMs, endsAtMs(record));
+export function dueAtMs(limit: ExpiryLimit, record: MqttSessionRecord): number {
+  const { disconnectedAtMs, will } = record;
+  const delaySeconds = will?.isSent === true ? 0 : (will?.delaySeconds ?? Infinity);
+  return Math.min((disconnectedAtMs ?? Infinity) + delaySeconds * 1000, endsAtMs(limit, record));
 }
 
 export async function putRecord(context: SessionsContext, session: MqttSessionRecord): Promise<boolean> {
@@ -57,11 +77,18 @@ export async function putRecord(context: SessionsContext, session: MqttSessionRe
   return reply.type === 'ok';
 }
 
+/** @param keptWill a will that outlasts the session, in a record without queues */
 export async function endRecord(
-  context: SessionsContext,
-  { vhost, clientId, version }: MqttSessionRecord,
+  context: Pick<SessionsContext, 'metadata'>,
+  record: MqttSessionRecord,
+  keptWill: StoredWill | null = null,
 ): Promise<boolean> {
-  return (await propose(context, { type: 'end-mqtt-session', vhost, clientId, version })).type === 'ok';
+  const { vhost, clientId, version } = record;
+  const end = { type: 'end-mqtt-session', vhost, clientId, version } as const;
+  if (keptWill === null) return (await propose(context, end)).type === 'ok';
+  const session = { ...record, will: keptWill, version: 0, sharedQueues: [] };
+  const reply = await propose(context, { type: 'batch', commands: [end, { type: 'put-mqtt-session', session }] });
+  return reply.type === 'ok';
 }
 
 export function takenOver(): Refusal {

@@ -18,6 +18,7 @@ import { type FieldTable, findField } from '../../../../proto/amqp091/field-tabl
 import { resourceText } from '../../../../proto/base/text/resource-text.ts';
 import { filterProblem, splitSharedFilter } from '../../../../proto/mqtt/topics.ts';
 import { boundBy } from '../../../access/user-names.ts';
+import type { SessionId } from '../../../admin/mqtt-sessions.ts';
 import { accessRefused, Refusal } from '../../../broker/base/refusal.ts';
 import type { ReadTopic } from '../../../broker/front-end/session.ts';
 import { checkPermission } from '../../../broker/publishing/permissions.ts';
@@ -69,10 +70,9 @@ export function newSubscription(
 
 /** Iterates over the stored subscriptions of a session. The caller may wait between two of them. */
 export function* storedSubscriptions(
-  { metadata, exchange }: SessionsContext,
-  { broker, clientId }: SessionRequest,
+  { metadata, exchange }: Pick<SessionsContext, 'metadata' | 'exchange'>,
+  { vhost, clientId }: SessionId,
 ): Generator<Subscription> {
-  const { vhost } = broker.identity;
   const bindingsTo = (queue: string): BindingDefinition[] =>
     [...metadata.view.bindingsTo(vhost, 'queue', queue)].filter(({ source }) => source === exchange);
   for (const kind of SESSION_QUEUE_KINDS) {

@@ -26,13 +26,18 @@ export interface Claim {
 export class Takeover {
   private readonly context: SessionsContext;
   private readonly locks: Locks;
+  private readonly onClaimedElsewhere: (key: string) => void;
   private readonly holders = new Map<string, { readonly claim: Claim; readonly client: SessionClient }>();
   private readonly unsent: { readonly claim: Claim; readonly onAnswered: () => void }[] = [];
   private batchesInFlight = 0;
   private lastStamp = 0;
 
-  /** @param locks a connection holds the lock of its key until it has closed its session */
-  constructor(context: SessionsContext, locks: Locks) {
+  /**
+   * @param locks a connection holds the lock of its key until it has closed its session
+   * @param onClaimedElsewhere called for each claim of another node that is not outdated
+   */
+  constructor(context: SessionsContext, locks: Locks, onClaimedElsewhere: (key: string) => void) {
+    this.onClaimedElsewhere = onClaimedElsewhere;
     this.context = context;
     this.locks = locks;
     context.questions?.serveAbout(SUBJECT, (question) => this.answer(claimsOf(question)));
@@ -114,6 +119,7 @@ export class Takeover {
     const own = this.holderOf(other.key);
     if (own !== null && isLater(own, other)) return own;
     this.evict(other.key);
+    this.onClaimedElsewhere(other.key);
     return null;
   }
 }

@@ -10,14 +10,18 @@ import { noRights, type Rights, whenDecided } from '../../../access/access.ts';
 import { isStoredNameOf } from '../../../access/user-names.ts';
 import { Refusal } from '../../../broker/base/refusal.ts';
 import { type Identity, PublishResult } from '../../../broker/front-end/session.ts';
+import type { Queue } from '../../../broker/queue/queue.ts';
+import { replyTo } from '../../../network/consuming/ask-queue.ts';
 import { messageOf } from '../mapping/to-message.ts';
 import { stamped } from '../publishing/stamped.ts';
 import { ATTEMPTS_MAX, propose, type SessionsContext, waitAtMost } from './context.ts';
 
-/** Longest wait for the confirm of a will. An unavailable subscriber must not keep the client from reconnecting. */
+/** After this time, a will may be withdrawn. An unavailable subscriber must not keep the client from reconnecting. */
 const CONFIRM_WAIT_MS = 5000;
-/** Wills that are removed at the same time. A fleet of devices often shares one user. */
-const DROPS_MAX = 256;
+/** Longest wait for a leader that keeps its link, but does not answer. A silent node has ended after the same time. */
+const WITHDRAWAL_WAIT_MS = 60_000;
+/** Wills that lose their delay at the same time. A fleet of devices often shares one user. */
+const HASTENED_MAX = 256;
 const VHOST_ONLY: Rights = { ...noRights, mayEnterVhost: () => true };
 
 export function storedWillOf({ topic, qos, isRetain, properties, payload }: Will, user: string): StoredWill {
@@ -33,8 +37,24 @@ export function storedWillOf({ topic, qos, isRetain, properties, payload }: Will
   };
 }
 
+/**
+ * Returns the will of a connection that has ended without DISCONNECT. If its login was revoked or its user deleted, the
+ * will has no delay, and needs no permission.
+ */
+export async function willLeftBy(
+  context: SessionsContext,
+  identity: Identity,
+  record: MqttSessionRecord,
+  isRevoked: boolean,
+): Promise<StoredWill | null> {
+  const { will } = record;
+  const isDeleted = identity.rights.isExternal !== true && context.metadata.view.get('users', identity.user) === null;
+  if (isRevoked || isDeleted) return will && { ...will, delaySeconds: 0 };
+  return (await isWillAllowed(context, identity, record)) ? will : null;
+}
+
 /** Returns false if the permission was withdrawn since CONNECT. An expired token or an outage does not withdraw it. */
-export async function isWillAllowed(
+async function isWillAllowed(
   { broker, mapping, exchange }: SessionsContext,
   { rights }: Identity,
   { vhost, clientId, will }: MqttSessionRecord,
@@ -50,39 +70,53 @@ export async function isWillAllowed(
   );
 }
 
-/** Removes the wills of a user, also those that wait for their delay. Every node does so, because any may be down. */
-export async function dropWills(context: SessionsContext, user: string): Promise<void> {
+/** Removes the delay from the wills of a user. Every node does so, because any may be down. */
+export async function hastenWills(context: SessionsContext, user: string): Promise<void> {
   const { view } = context.metadata;
-  const drop = async ({ vhost, clientId }: MqttSessionRecord): Promise<void> => {
+  const hasten = async ({ vhost, clientId }: MqttSessionRecord): Promise<void> => {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const session = view.get('mqttSessions', rowKey(vhost, clientId));
-      if (!session?.will || !isStoredNameOf(view, user, session.will.user)) return;
-      await propose(context, { type: 'put-mqtt-session', session: { ...session, will: null } });
+      if (!session?.will || !isDelayed(session) || !isStoredNameOf(view, user, session.will.user)) return;
+      const will = { ...session.will, delaySeconds: 0 };
+      await propose(context, { type: 'put-mqtt-session', session: { ...session, will } });
     }
   };
-  const records = [...view.rows('mqttSessions')];
+  const records = [...view.rows('mqttSessions')].filter(isDelayed);
   try {
-    while (records.length > 0) await Promise.all(records.splice(-DROPS_MAX).map(drop));
+    while (records.length > 0) await Promise.all(records.splice(-HASTENED_MAX).map(hasten));
   } catch (error) {
     if (!(error instanceof Refusal)) throw error;
-    context.log.warning(`not all wills of user '${user}' could be removed: ${error.message}`);
+    context.log.warning(`some wills of user '${user}' keep their delay: ${error.message}`);
   }
+}
+
+function isDelayed({ will }: MqttSessionRecord): boolean {
+  return will !== null && will.delaySeconds > 0 && will.isSent !== true;
+}
+
+/** A will that some queue has not confirmed yet. */
+export interface WaitingWill {
+  /** Resolves when the will can no longer arrive in any queue. */
+  readonly ended: Promise<void>;
+  /** Gives up the copies that wait on this node. `ended` then waits only for those that are on their way. */
+  withdraw(): void;
 }
 
 /**
  * Publishes the will of a session, and waits a short time for the confirm. A refusal is logged.
- * @returns null, or the later end of a will that still waits for a queue
+ * @returns null if the will has reached its queues, or was refused
  */
 export async function publishWill(
   context: SessionsContext,
   { vhost, clientId }: MqttSessionRecord,
   will: StoredWill,
-): Promise<{ readonly ended: Promise<void> } | null> {
+): Promise<WaitingWill | null> {
   const connectionName = `will of MQTT client ${JSON.stringify(clientId)}`;
   const identity = { user: will.user, tags: [], rights: VHOST_ONLY, vhost, connectionId: '', connectionName };
   const down = Promise.withResolvers<void>();
+  const withdrawn = Promise.withResolvers<void>();
   let hasEnded = false;
-  const ended = publish(context, identity, will, down.resolve)
+  const ended = publish(context, identity, will, down.resolve, withdrawn.promise)
     .catch((error: unknown) => {
       if (!(error instanceof Refusal || error instanceof MqttError)) throw error;
       context.log.warning(`the ${connectionName} in vhost '${vhost}' was refused: ${error.message}`);
@@ -91,7 +125,7 @@ export async function publishWill(
       hasEnded = true;
     });
   await waitAtMost(CONFIRM_WAIT_MS, Promise.race([ended, down.promise]));
-  return hasEnded ? null : { ended };
+  return hasEnded ? null : { ended, withdraw: withdrawn.resolve };
 }
 
 /** @param onDown called if the node of one of its queues has ended */
@@ -100,13 +134,14 @@ async function publish(
   identity: Identity,
   will: StoredWill,
   onDown: () => void,
+  withdrawn: Promise<void>,
 ): Promise<void> {
   const { broker, mapping, retained } = context;
   const key = mapping.routingKeyOf(will.topic);
   if (key === null) throw new Refusal('command-invalid', 'its topic is longer than 255 bytes');
   const { promise: confirmed, resolve } = Promise.withResolvers<boolean>();
   const onPublishDone = (_token: number, isAccepted: boolean): void => resolve(isAccepted);
-  const sink = { onPublishDone, onPublisherFlow: () => {} };
+  const sink = { onPublishDone, onPublisherFlow: () => {}, awaitsAllQueues: true };
   const session = broker.openDeclaringSession(identity, null);
   const publisher = session.createPublisher(sink, 0);
   publisher.setKind('forwarder');
@@ -125,16 +160,30 @@ async function publish(
       else resolve(true);
     });
     const message = create();
+    const queues = publisher.queuesFor(route, message);
     const result = publisher.publish(route, message, 1, false, will.isRetain);
     if (result !== PublishResult.pending) onPublishDone(1, result !== PublishResult.rejected);
-    else if (publisher.queuesFor(route, message).some((queue) => queue.hasLeaderEnded)) void stored.then(onDown);
-    const [isStored, isConfirmed] = await Promise.all([stored, confirmed]);
+    else if (queues.some((queue) => queue.hasLeaderEnded)) void stored.then(onDown);
+    const outcome = await Promise.race([Promise.all([stored, confirmed]), withdrawn]);
+    if (outcome === undefined) {
+      const given = publisher.whenGiven?.();
+      if (given) await given;
+      publisher.withdraw?.();
+      return await waitAtMost(WITHDRAWAL_WAIT_MS, Promise.all([stored, whenArrived(queues)]));
+    }
+    const [isStored, isConfirmed] = outcome;
     if (!isStored) throw new Refusal('unavailable', 'it could not be retained');
     if (!isConfirmed)
       throw new Refusal('unavailable', 'a queue is full or was deleted, or too many messages wait for it');
   } finally {
     publisher.close();
   }
+}
+
+/** Resolves when the leaders have what this node has sent to them, or their links have broken. */
+function whenArrived(queues: readonly Queue[]): Promise<unknown> {
+  const linked = queues.filter(({ leaderName, isUnreachable }) => typeof leaderName === 'string' && !isUnreachable);
+  return Promise.all(linked.map((queue) => replyTo((sink) => queue.barrier(sink, 0))));
 }
 
 function willOf({ topic, qos, isRetain, properties, payload }: StoredWill): Will {

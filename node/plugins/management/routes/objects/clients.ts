@@ -6,7 +6,7 @@
 import { connectionOf } from '../../../../admin/connection-operations.ts';
 import { type Fields, sumOf } from '../../../../admin/objects/cluster-survey.ts';
 import { queuesEndingWith } from '../../../../admin/objects/ended-clients.ts';
-import { providedNames } from '../../../../admin/objects/provided-names.ts';
+import { nameOfConnection, providedNames } from '../../../../admin/objects/provided-names.ts';
 import type { BrokerOperations } from '../../../../admin/operations.ts';
 import { Slices } from '../../../../base/slices.ts';
 import {
@@ -140,9 +140,10 @@ export const clientRoutes: readonly Route[] = [
 ];
 
 function clientList(kind: ClientKind, path: string, summary: string): Route {
-  const handle: Route['handle'] = async ({ params: { vhost, connection = null }, query, user }, operations) => {
+  const handle: Route['handle'] = async ({ params: { vhost, connection: given }, query, user }, operations) => {
     const reader = new ObjectReader(query, operations);
-    if (connection !== null) await ownClient(reader, 'connections', connection, user, 'monitoring');
+    const connection =
+      given === undefined ? null : (await ownClient(reader, 'connections', given, user, 'monitoring')).name;
     const seesAll = user.has('monitoring');
     const isListed = (client: Client): boolean =>
       (seesAll || client.user === user.name) && (vhost === undefined || client.vhost === vhost);
@@ -202,9 +203,14 @@ export async function ownClient(
 ): Promise<Client> {
   const candidates = await findClients(reader, kind, kind === 'channels' ? connectionOf(name) : name);
   const found = candidates.find((client) => client.name === name);
-  if (found === undefined) throw reader.notFound();
-  checkOwner(user, found.user, tag);
-  return found;
+  if (found !== undefined) {
+    checkOwner(user, found.user, tag);
+    return found;
+  }
+  const isAllowed = (owner: string): boolean => owner === user.name || user.has(tag);
+  const listed = kind === 'connections' ? await nameOfConnection(reader.survey, name, isAllowed) : null;
+  if (listed === null) throw reader.notFound();
+  return ownClient(reader, kind, listed, user, tag);
 }
 
 async function connectionsOfUser(
