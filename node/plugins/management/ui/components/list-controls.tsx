@@ -34,27 +34,35 @@ export function useSettled(text: string, pauseMs = TYPING_PAUSE_MS): string {
   return settled;
 }
 
-/** Edits the parameters `name` and `use_regex`. The key `/` focuses the first search box of a page. */
-export function Filter({ label }: { readonly label: string }) {
-  const name = queryValue('name');
-  const isRegex = queryValue('use_regex') === 'true';
-  const [text, setText] = useState(name);
-  useLayoutEffect(() => setText(name), [name]);
+/** Edits a parameter of the address. The key `/` focuses the first search box of a page. */
+export function SearchBox(props: { readonly parameter: string; readonly label: string; readonly placeholder: string }) {
+  const { parameter, label, placeholder } = props;
+  const value = queryValue(parameter);
+  const [text, setText] = useState(value);
+  useLayoutEffect(() => setText(value), [value]);
   useLayoutEffect(() => {
-    if (text === name) return undefined;
-    const timer = setTimeout(() => setQuery({ name: text, page: null }), TYPING_PAUSE_MS);
+    if (text === value) return undefined;
+    const timer = setTimeout(() => setQuery({ [parameter]: text, page: null }), TYPING_PAUSE_MS);
     return () => clearTimeout(timer);
-  }, [text, name]);
+  }, [text, value]);
+  return (
+    <input
+      type="search"
+      aria-label={label}
+      aria-keyshortcuts={parameter === 'name' ? '/' : undefined}
+      placeholder={placeholder}
+      value={text}
+      onInput={(event) => setText(event.currentTarget.value)}
+    />
+  );
+}
+
+/** Edits the parameters `name` and `use_regex`. */
+export function Filter({ label }: { readonly label: string }) {
+  const isRegex = queryValue('use_regex') === 'true';
   return (
     <>
-      <input
-        type="search"
-        aria-label={label}
-        aria-keyshortcuts="/"
-        placeholder="Filter by name"
-        value={text}
-        onInput={(event) => setText(event.currentTarget.value)}
-      />
+      <SearchBox parameter="name" label={label} placeholder="Filter by name" />
       <label class="check dim">
         <input
           type="checkbox"

@@ -9,15 +9,20 @@ import { FindingBadge, Sentence } from './finding-text.tsx';
 import { FixButtons } from './fix-buttons.tsx';
 import './findings.css';
 
-/** @param path such as `explain/queue/%2F/orders` */
-export function Explain({ path }: { readonly path: string }) {
+/**
+ * @param path such as `explain/queue/%2F/orders`
+ * @param showsNotes unfolds the notes, for a page that has no other details
+ */
+export function Explain({ path, showsNotes = false }: { readonly path: string; readonly showsNotes?: boolean }) {
   const explanation = useApi<{ readonly findings: readonly Finding[] }>(path);
   if (explanation.error?.status === 404) return null; // the page says that the object does not exist
-  return <Loaded from={explanation}>{({ findings }) => <Findings findings={findings} />}</Loaded>;
+  return (
+    <Loaded from={explanation}>{({ findings }) => <Findings findings={findings} showsNotes={showsNotes} />}</Loaded>
+  );
 }
 
 /** @param findings in order of severity. A note is shown in full if it is the first finding, or has a fix. */
-function Findings({ findings }: { readonly findings: readonly Finding[] }) {
+function Findings({ findings, showsNotes }: { readonly findings: readonly Finding[]; readonly showsNotes: boolean }) {
   const main = findings.filter(({ severity, fixes }, i) => i === 0 || severity !== 'note' || fixes.length > 0);
   const notes = findings.filter((finding) => !main.includes(finding));
   return (
@@ -26,7 +31,7 @@ function Findings({ findings }: { readonly findings: readonly Finding[] }) {
         <MainFinding key={finding.code} finding={finding} isFirst={i === 0} />
       ))}
       {notes.length > 0 && (
-        <details class="notes">
+        <details class="notes" open={showsNotes || undefined}>
           <summary>{plural(notes.length, 'note')}</summary>
           {notes.map(({ code, sentence, evidence, advice }) => (
             <div class="note" key={code}>

@@ -87,7 +87,12 @@ export function ConnectionsPage() {
     </Empty>
   );
   return (
-    <Page title="Connections" api={call} command="list_connections name user state held_by channels">
+    <Page
+      title="Connections"
+      actions={<a href="#/devices">MQTT devices</a>}
+      api={call}
+      command="list_connections name user state held_by channels"
+    >
       <div class="clients">
         <List
           label="Connections"

@@ -1,4 +1,5 @@
 /** The session and the subscriptions of an MQTT connection. */
+import { href } from '../../../address.ts';
 import { Section } from '../../../components/page.tsx';
 import { type Column, Table } from '../../../components/table.tsx';
 import { type Fact, Facts, Name } from '../../../components/text.tsx';
@@ -24,10 +25,14 @@ interface MqttDetails {
 const isMqtt = (details: object): details is MqttDetails => 'client_id' in details;
 
 /** Shows nothing for a connection of another protocol. */
-export function MqttSession({ of: { protocol_details: details, subscriptions = [] } }: { readonly of: Connection }) {
+export function MqttSession({
+  of: { vhost, protocol_details: details, subscriptions = [] },
+}: {
+  readonly of: Connection;
+}) {
   if (details === undefined || !isMqtt(details)) return null;
   const facts: readonly Fact[] = [
-    ['Client ID', <Name text={details.client_id} />],
+    ['Client ID', <Name text={details.client_id} href={href`devices/${vhost}/${details.client_id}`} />],
     ['Clean start', details.clean_sess ? 'yes' : 'no'],
     ['Will', details.will_msg ? 'yes' : 'no'],
     ['Exchange', <Name text={details.exchange} />],
