@@ -6,8 +6,8 @@
  * However, a node with blocked publishers allocates so little that V8 does not start a collection. So the monitor
  * forces a collection before an alarm, and further ones during it, with about a twentieth of one processor.
  *
- * In a small container, a fast publisher can use all memory between two checks. So
- * memory is also read in between, and the alarm begins at once at a third of the way to the ceiling.
+ * In a small container, a fast publisher can use all memory between two checks. So memory is also read in between while
+ * the node works, and the alarm begins at once at a third of the way to the ceiling.
  *
  * Caches must not raise an alarm either. They are emptied before each of these collections, and stay empty until memory
  * is below the limit and another collection is allowed.
@@ -102,7 +102,7 @@ export class MemoryMonitor {
   /** True if the last collection was short, or has left memory well below the limit. It may then prevent an alarm again. */
   private wasWorthwhile = false;
   private stopTimer: (() => void) | null = null;
-  private stopGlances: (() => void) | null = null;
+  private glancedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(
     limits: MemoryLimits,
@@ -129,15 +129,11 @@ export class MemoryMonitor {
 
   stop(): void {
     this.stopTimer?.();
-    this.stopGlances?.();
-    this.stopTimer = this.stopGlances = null;
+    this.stopTimer = null;
   }
 
   setLimits(limits: MemoryLimits): void {
     this.limits = limits;
-    this.stopGlances?.();
-    const needsGlances = this.stopTimer !== null && limits.ceilingBytes - limits.limitBytes < ROOM_BYTES_MIN;
-    this.stopGlances = needsGlances ? this.repeater.every(GLANCE_INTERVAL_MS, () => this.glance()) : null;
     const reading = this.readers.read();
     this.change(this.levelOf(reading), reading);
   }
@@ -156,21 +152,28 @@ export class MemoryMonitor {
     return this.readers.collect();
   }
 
+  /** Call it after each turn. A timer would wake a resting node twenty times a second. */
+  glance(nowMs: number): void {
+    if (nowMs - this.glancedAtMs < GLANCE_INTERVAL_MS) return;
+    this.glancedAtMs = nowMs;
+    const { limitBytes, ceilingBytes } = this.limits;
+    if (this.stopTimer === null || this.level !== 'normal' || ceilingBytes - limitBytes >= ROOM_BYTES_MIN) return;
+    const reading = this.readers.read();
+    if (reading.inUseBytes > (2 * limitBytes + ceilingBytes) / 3) this.change('high', reading);
+  }
+
   private check(): void {
     const mayCollect = --this.checksToCollect <= 0 || (this.level === 'normal' && this.wasWorthwhile);
-    if (mayCollect && this.levelOf(this.readers.read()) !== 'normal') this.collect();
-    const reading = this.readers.read();
+    let reading = this.readers.read();
+    if (mayCollect && this.levelOf(reading) !== 'normal') {
+      this.collect();
+      reading = this.readers.read();
+    }
     const level = this.levelOf(reading);
     this.change(level, reading);
     if (level === 'normal' && this.checksToCollect <= 0) this.allowCaches(reading);
     if (this.level === 'normal' || !this.isHeldByUnfinished(reading)) this.stuckChecks = 0;
     else this.countStuck(reading);
-  }
-
-  private glance(): void {
-    if (this.level !== 'normal') return;
-    const reading = this.readers.read();
-    if (reading.inUseBytes > (2 * this.limits.limitBytes + this.limits.ceilingBytes) / 3) this.change('high', reading);
   }
 
   private allowCaches({ heapLimitBytes }: MemoryReading): void {

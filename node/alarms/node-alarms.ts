@@ -3,6 +3,7 @@
  * about alarms.
  */
 
+import type { TurnQueue } from '../../proto/base/time/turn-queue.ts';
 import { type Shortage, shortageOf } from '../../storage/database/key-value.ts';
 import { systemRepeater } from '../base/repeaters.ts';
 import type { BrokerAlarmBoard } from '../broker/alarms/alarm-board.ts';
@@ -43,9 +44,13 @@ export class NodeAlarms {
     this.board = board;
   }
 
-  static async start(options: Basics, stores: NodeStores, broker: Broker): Promise<NodeAlarms> {
+  static async start(
+    options: Basics & { readonly turn: TurnQueue },
+    stores: NodeStores,
+    broker: Broker,
+  ): Promise<NodeAlarms> {
     const { alarms: board, clientMemory, caches } = broker;
-    const { config, log } = options;
+    const { config, clock, log, turn } = options;
     const total = totalMemoryBytes();
     const setter: AlarmSetter = {
       set: (name, isRaised) => (isRaised ? board.raise(name, MONITOR) : board.clear(name, MONITOR)),
@@ -79,6 +84,7 @@ export class NodeAlarms {
       },
     });
     memory.start();
+    turn.afterEnd = () => memory.glance(clock.monotonicMs());
     await disk?.start();
     return new NodeAlarms(memory, disk, setter, board);
   }

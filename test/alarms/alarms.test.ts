@@ -15,20 +15,16 @@ import { CacheBudget, CacheMap } from '../../proto/base/collections/cache-budget
 import { clientMemoryOf } from '../support/limits.ts';
 
 class ManualRepeater implements Repeater {
-  private readonly runs = new Map<() => void, number>();
+  private readonly runs = new Set<() => void>();
 
-  every(intervalMs: number, run: () => void): () => void {
-    this.runs.set(run, intervalMs);
+  every(_intervalMs: number, run: () => void): () => void {
+    this.runs.add(run);
     return () => void this.runs.delete(run);
   }
 
   async tick(): Promise<void> {
-    for (const [run, intervalMs] of this.runs) if (intervalMs !== GLANCE_INTERVAL_MS) run();
+    for (const run of this.runs) run();
     await new Promise((resolve) => setImmediate(resolve));
-  }
-
-  glance(): void {
-    for (const [run, intervalMs] of this.runs) if (intervalMs === GLANCE_INTERVAL_MS) run();
   }
 
   get isRunning(): boolean {
@@ -137,10 +133,11 @@ for (const [ceilingBytes, events] of [
     monitor.start();
     monitor.setLimits({ limitBytes: 200 * MB, ceilingBytes });
     readings.inUseBytes = (400 * MB + ceilingBytes) / 3;
-    repeater.glance();
-    assert.deepEqual(alarms.events, []);
+    monitor.glance(0);
     readings.inUseBytes++;
-    repeater.glance();
+    monitor.glance(GLANCE_INTERVAL_MS - 1);
+    assert.deepEqual(alarms.events, []);
+    monitor.glance(GLANCE_INTERVAL_MS);
     assert.deepEqual(alarms.events, events);
     monitor.stop();
     assert.ok(!repeater.isRunning);

@@ -41,6 +41,8 @@ export interface Flushable {
 
 export class TurnQueue {
   readonly steps = new StepWatch(() => this.requestEnd());
+  /** Called after each turn, for checks that a resting node does not need. */
+  afterEnd = (): void => {};
   private readonly schedule: (run: () => void) => void;
   private readonly dirty = STAGE_NAMES.map(() => new RingQueue<Flushable>());
   private isScheduled = false;
@@ -78,6 +80,7 @@ export class TurnQueue {
     this.isEnding = false;
     this.steps.end();
     if (this.dirty.some(hasItems)) this.scheduleEnd();
+    this.afterEnd();
   };
 
   private flushStage(stage: number): void {
