@@ -28,6 +28,8 @@ export class SharedTimer {
   private readonly jobs = new Set<Job>();
   private timer: NodeJS.Timeout | null = null;
   private timerMs = SHARED_MS;
+  private dueAtMs = 0;
+  private readonly delayListeners = new Set<(delayMs: number) => void>();
 
   constructor(nowMs: () => number) {
     this.nowMs = nowMs;
@@ -43,6 +45,12 @@ export class SharedTimer {
         return () => clearInterval(timer);
       },
     };
+  }
+
+  /** Reports how late each tick comes, until the returned function is called. It causes no wake-up of its own. */
+  watchDelay(listener: (delayMs: number) => void): () => void {
+    this.delayListeners.add(listener);
+    return () => void this.delayListeners.delete(listener);
   }
 
   private add(job: Job): () => void {
@@ -63,6 +71,7 @@ export class SharedTimer {
     }
     if (jobs.length === 0) return;
     this.timerMs = timerMs;
+    if (this.timer === null) this.dueAtMs = this.nowMs() + timerMs;
     this.timer ??= setInterval(() => this.tick(), timerMs);
     if (jobs.some((job) => job.isReferenced)) this.timer.ref();
     else this.timer.unref();
@@ -70,6 +79,8 @@ export class SharedTimer {
 
   private tick(): void {
     const nowMs = this.nowMs();
+    for (const listener of this.delayListeners) listener(Math.max(0, nowMs - this.dueAtMs));
+    this.dueAtMs = nowMs + this.timerMs;
     for (const job of this.jobs) {
       if (nowMs - job.ranAtMs < job.intervalMs - this.timerMs / 2) continue;
       job.ranAtMs = nowMs;
@@ -78,10 +89,10 @@ export class SharedTimer {
   }
 }
 
-const shared = new SharedTimer(() => performance.now());
+export const sharedTimer = new SharedTimer(() => performance.now());
 
 /** Uses the system's timers. They do not keep the process alive. */
-export const systemRepeater = shared.repeater(false);
+export const systemRepeater = sharedTimer.repeater(false);
 
 /** Its timers keep the process alive until they are stopped. */
-export const referencedTimers = shared.repeater(true);
+export const referencedTimers = sharedTimer.repeater(true);

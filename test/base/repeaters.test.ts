@@ -6,9 +6,11 @@ import { SharedTimer } from '../../node/base/repeaters.ts';
 function mocked(context: TestContext) {
   context.mock.timers.enable({ apis: ['setInterval'] });
   let nowMs = 0;
-  const repeater = new SharedTimer(() => nowMs).repeater(true);
+  const shared = new SharedTimer(() => nowMs);
+  const repeater = shared.repeater(true);
   const runs: string[] = [];
   return {
+    shared,
     runs,
     every: (intervalMs: number) => repeater.every(intervalMs, () => runs.push(`${intervalMs} at ${nowMs}`)),
     /** @param pausedMs time that passes before, without a timer */
@@ -49,6 +51,21 @@ test('the timer slows down for a single job of 200 ms, and longer jobs run with 
   every(200);
   pass(400);
   assert.deepEqual(runs, ['50 at 50', '250 at 250', '200 at 250', '250 at 450', '200 at 450']);
+});
+
+test('the delay of each tick is reported, and a change of the interval is no delay', (context) => {
+  const { shared, every, pass } = mocked(context);
+  const delays: number[] = [];
+  const stopWatching = shared.watchDelay((delayMs) => delays.push(delayMs));
+  const stop = every(50);
+  pass(50);
+  pass(70, 30);
+  stop();
+  every(200);
+  pass(400);
+  stopWatching();
+  pass(200);
+  assert.deepEqual(delays, [0, 30, 0, 0]);
 });
 
 test('an interval that is no multiple of 50 ms is exact', (context) => {
