@@ -9,7 +9,7 @@
  * A file that is too short shows the next start that the disk was full. The simulator has a smaller reserve, and replaces
  * the file and the timer.
  */
-import { randomBytes } from 'node:crypto';
+import { randomFill } from 'node:crypto';
 import { constants, open, rm, stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -174,9 +174,11 @@ export class Reserve {
     // Windows cannot truncate a file that is open for appending.
     const handle = await open(this.file, constants.O_WRONLY | constants.O_CREAT, 0o600);
     try {
+      // A buffer for each piece would leave the node with about 20 MB more of resident memory.
+      const piece = Buffer.allocUnsafeSlow(PIECE_BYTES);
       for (let size = from; size < to && releases === this.releases;) {
-        const piece = await promisify(randomBytes)(Math.min(PIECE_BYTES, to - size));
-        size += (await handle.write(piece, { position: size })).bytesWritten;
+        await promisify(randomFill)(piece);
+        size += (await handle.write(piece, 0, Math.min(PIECE_BYTES, to - size), size)).bytesWritten;
         await handle.datasync();
       }
     } catch {
