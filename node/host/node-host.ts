@@ -75,11 +75,6 @@ export class NodeHost implements ProcessOperations {
     return this.node === null ? 'stopped' : 'running';
   }
 
-  /** Bytes of messages that are not yet written to disk. */
-  get unwrittenBytes(): number {
-    return this.node?.unwrittenBytes() ?? 0;
-  }
-
   get neededBytes(): number {
     return this.node?.neededBytes() ?? 0;
   }

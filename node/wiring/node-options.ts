@@ -117,8 +117,6 @@ export interface RunningNode {
   portOf(protocol: string): number | null;
   /** Null without an admin service, or when the cookie came from the environment. */
   readonly cookieFile: string | null;
-  /** Returns the bytes of messages that are not yet written to disk. */
-  unwrittenBytes(): number;
   /** See `Broker.neededBytes`. */
   neededBytes(): number;
   /** Returns the free memory below the watermark. */

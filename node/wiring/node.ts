@@ -89,14 +89,12 @@ async function start(options: NodeOptions, stops: Stops): Promise<RunningNode> {
   if (adminEndpoint !== null && testing === null)
     node.turn.steps.listener = new LongSteps(processTime, (text) => log.warn(text));
   log.info('serving', { node: node.name, ...ports, version: warrenVersion });
-  const unwrittenBytes = (): number => node.stores.messages.unwrittenBytes;
   const portOf = (protocol: string) => frontEnds.status().find((port) => port.protocol === protocol)?.port ?? null;
   return {
     name: node.name,
     ports,
     portOf,
     cookieFile: admin?.cookieFile ?? null,
-    unwrittenBytes,
     neededBytes: () => node.broker.neededBytes(),
     roomBytes: () => node.alarms.memory.roomBytes,
     emptyCaches: () => node.broker.caches.clear(),
