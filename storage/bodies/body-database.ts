@@ -143,7 +143,7 @@ export class BodyDatabase implements KeyValueDatabase {
   private async prepare(batch: WriteBatch, chosen: readonly number[]): Promise<number[]> {
     const { live, appender, rewrites } = this;
     const finding = live.find(batch.keys.filter((key) => live.bounds.includes(key)));
-    const appending = appender.append(chosen.map((i) => this.newValue(batch.keys[i]!, batch.values[i]!)));
+    const appending = appender.append(chosen.map((i) => this.newValue(batch, i)));
     await Promise.allSettled([finding, appending]);
     const [references, appended] = await Promise.all([finding, appending]);
     const moved = await rewrites.copy(references);
@@ -153,9 +153,12 @@ export class BodyDatabase implements KeyValueDatabase {
     return live.space.writeInto(batch, [appender.file, rewrites.appender.file]);
   }
 
-  private newValue(key: Buffer, value: Buffer): NewValue {
-    const stored = this.live.space.liveBytes > UNPACKED_BYTES_MAX ? this.level.pack(key, value) : value;
-    return { key, value: stored, originalBytes: value.length, checksum: checksumOf(value) };
+  private newValue(batch: WriteBatch, index: number): NewValue {
+    const isPacked = this.live.space.liveBytes > UNPACKED_BYTES_MAX;
+    if (isPacked) batch.fill();
+    const [key, value, piece] = [batch.keys[index]!, batch.values[index]!, batch.hollow?.[index]];
+    const stored = isPacked ? this.level.pack(key, value) : value;
+    return { key, value: stored, piece, originalBytes: value.length, checksum: checksumOf(value) };
   }
 
   /** Ends a file if it is growing. */

@@ -23,6 +23,11 @@ export interface Entry extends KeyValue {
   readonly offset: number;
 }
 
+export interface NewEntry extends KeyValue {
+  /** The end of a hollow value. */
+  readonly piece?: Buffer | undefined;
+}
+
 export function entryBytes(key: Buffer, storedBytes: number): number {
   return ENTRY_HEAD_BYTES + key.length + storedBytes;
 }
@@ -48,15 +53,11 @@ export class BodyFiles {
   }
 
   /** Resolves when the entries and the name of the file are on disk. @throws the error of the system */
-  async append(file: number, at: number, pairs: readonly KeyValue[]): Promise<void> {
+  async append(file: number, at: number, entries: readonly NewEntry[]): Promise<void> {
     const handle = this.handles.get(file) ?? (await open(this.pathOf(file), APPEND_FLAGS, 0o600));
     this.handles.set(file, handle);
     try {
-      await writeAll(
-        handle,
-        pairs.flatMap(({ key, value }) => [headOf(key, value), value]),
-        at,
-      );
+      await writeAll(handle, entries.flatMap(buffersOf), at);
       if (at === 0) await syncFolder(this.folder);
     } catch (error) {
       await handle.truncate(at); // a fault. A full disk needs the space
@@ -116,10 +117,10 @@ export function entriesIn(bytes: Buffer): Entry[] {
   return entries;
 }
 
-function headOf(key: Buffer, value: Buffer): Buffer {
+function buffersOf({ key, value, piece }: NewEntry): Buffer[] {
   const head = Buffer.allocUnsafe(ENTRY_HEAD_BYTES + key.length);
   head.set(key, head.writeUInt32BE(value.length, head.writeUInt16BE(key.length)));
-  return head;
+  return piece === undefined ? [head, value] : [head, value.subarray(0, -piece.length), piece];
 }
 
 /** A write that fills the disk ends early without an error. The next one reports it. */

@@ -1,8 +1,7 @@
 /**
  * Appends values to one body file after the other, and returns their references. Each run of a node begins a new file.
  */
-import type { KeyValue } from '../database/key-value.ts';
-import { type BodyFiles, entryBytes } from './body-files.ts';
+import { type BodyFiles, entryBytes, type NewEntry } from './body-files.ts';
 import type { FileSpace } from './file-space.ts';
 import type { FileReference } from './references.ts';
 
@@ -12,7 +11,7 @@ const FILE_BYTES = 8 * 1024 * 1024;
 const FILE_BYTES_MAX = 2 * FILE_BYTES;
 
 /** `value` has the bytes to store. */
-export type NewValue = KeyValue & Pick<FileReference, 'originalBytes' | 'checksum'>;
+export type NewValue = NewEntry & Pick<FileReference, 'originalBytes' | 'checksum'>;
 
 export class FileAppender {
   /** The file that is growing. */

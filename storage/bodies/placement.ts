@@ -1,7 +1,8 @@
 /** Chooses the values of a commit that go to a body file. Source: docs/internals/storage.md. */
+import { PART_LANE } from '../../proto/entry/part-entry.ts';
 import type { JournaledDatabase } from '../database/journaled-database.ts';
 import type { WriteBatch } from '../database/key-value.ts';
-import { Prefix, queueIdOf } from '../database/message-keys.ts';
+import { Prefix, QUEUE_KEY_BYTES, queueIdOf } from '../database/message-keys.ts';
 import { canHaveReference, VALUE_BYTES_MIN } from './references.ts';
 
 /**
@@ -15,13 +16,15 @@ export function valuesForFiles(batch: WriteBatch, journaled: JournaledDatabase):
   const { keys, values, bytes, backlogs } = batch;
   if (!journaled.isEnabled || bytes < VALUE_BYTES_MIN) return [];
   const share = journaled.liveShareWith(bytes);
-  if (share <= JOURNAL_SHARES_MAX.part && backlogs.length === 0 && !batch.isShared) return [];
+  const { isNearlyFull } = journaled;
+  if (share <= JOURNAL_SHARES_MAX.part && !isNearlyFull && backlogs.length === 0 && !batch.isShared) return [];
   const queueIds = new Set(backlogs);
   return [...keys.keys()].filter((i) => {
     const key = keys[i]!;
     // Pieces have random keys, so LevelDB could not free their space by ranges.
     if (key[0] === Prefix.pieces) return values[i] !== null;
     if ((values[i]?.length ?? 0) < VALUE_BYTES_MIN || !canHaveReference(key)) return false;
+    if (isNearlyFull && (key[0] === Prefix.parts || key[QUEUE_KEY_BYTES] === PART_LANE)) return true;
     return share > JOURNAL_SHARES_MAX[key[0] === Prefix.parts ? 'part' : 'record'] || queueIds.has(queueIdOf(key));
   });
 }

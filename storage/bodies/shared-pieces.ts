@@ -52,20 +52,18 @@ export class SharedPieces implements PieceSharing {
     this.bounds = bounds;
   }
 
-  /** Returns the argument for `share`, or null if the batch is complete without that call. */
+  /** Returns the argument for `share`, or null if the batch does not need that call. */
   offersIn(batch: WriteBatch): readonly Offer[] | null {
     if (batch.isShared) return null;
-    const offers = batch.bytes >= VALUE_BYTES_MIN || batch.hollow?.size ? this.choose(batch) : NO_OFFERS;
-    if (offers.length > 0 || this.bounds.isAffectedBy(batch)) return offers;
-    batch.fill();
-    return null;
+    const offers = batch.bytes >= VALUE_BYTES_MIN || batch.hollow?.length ? this.choose(batch) : NO_OFFERS;
+    return offers.length > 0 || this.bounds.isAffectedBy(batch) ? offers : null;
   }
 
   /** Also seals the hollow values. */
   private choose({ keys, values, hollow }: WriteBatch): Offer[] {
     const offers: Offer[] = [];
     for (let index = 0; index < keys.length; index++) {
-      const [key, value, lacking] = [keys[index]!, values[index]!, hollow?.get(index)];
+      const [key, value, lacking] = [keys[index]!, values[index]!, hollow?.[index]];
       let facts =
         lacking && this.known.getOrInsertComputed(this.identify(lacking), () => ({ checksum: crc32(lacking) }));
       if (facts !== undefined) sealWithSum(key, value, value.length - lacking!.length, facts.checksum);
@@ -79,7 +77,7 @@ export class SharedPieces implements PieceSharing {
     return offers.filter(({ index }) => this.guess.take(queueIdOf(keys[index]!)) || this.bounds.includes(keys[index]!));
   }
 
-  /** Changes and completes the batch, unless it fails. No other write may run until that batch is written. */
+  /** Changes the batch, unless it fails. No other write may run until that batch is written. */
   async share(batch: WriteBatch, offers: readonly Offer[]): Promise<void> {
     const { changes } = this;
     const offered = new Map(offers.map((offer) => [offer.index, offer]));
@@ -98,7 +96,7 @@ export class SharedPieces implements PieceSharing {
     for (const [id, piece] of read) stored.set(id, piece);
     // Without its count, a piece stays until a repair has counted its shares.
     for (const id of counted) if (!counts.has(id)) counts.set(id, ids.has(id) && !stored.has(id) ? 0 : Infinity);
-    const added = new Map<string, Buffer>();
+    const added = new Map<string, Offer>();
     const equal = new Set(compared.map(({ facts }) => facts));
     for (let i = 0, { length } = batch; i < length; i++) {
       const [key, offer] = [batch.keys[i]!, offered.get(i)];
@@ -109,7 +107,7 @@ export class SharedPieces implements PieceSharing {
       if (offer === undefined) continue;
       const { piece, facts } = offer;
       const id = facts.id!;
-      const kept = stored.get(id) ?? added.getOrInsert(id, piece);
+      const kept = stored.get(id) ?? added.getOrInsert(id, offer).piece;
       if (!equal.has(facts) && kept !== piece && !kept.equals(piece)) continue;
       equal.add(facts);
       const share = { id, pieceBytes: piece.length, head: batch.values[i]!.subarray(0, -piece.length) };
@@ -124,7 +122,6 @@ export class SharedPieces implements PieceSharing {
       if (count <= 0 || added.has(id)) changes[slotOf(id)]!++;
     }
     for (const facts of equal) if (counts.get(facts.id!)! > 0) facts.equalAt = changes[slotOf(facts.id!)]!;
-    batch.fill();
     batch.isShared = true;
     batch.isSync ||= counts.size > 0;
   }
@@ -137,14 +134,14 @@ export class SharedPieces implements PieceSharing {
   }
 }
 
-function writePiece(batch: WriteBatch, id: string, count: number, added: Buffer | undefined): void {
+function writePiece(batch: WriteBatch, id: string, count: number, added: Offer | undefined): void {
   if (count > 0 && count < Infinity) putCount(batch, id, count);
   else batch.delete(countKey(id));
   if (count <= 0) batch.delete(pieceKey(id));
   else if (added !== undefined) {
-    const value = batch.alloc(VALUE_HEADER_BYTES + added.length).fill(VALUE_VERSION, 0, 1);
-    value.set(added, VALUE_HEADER_BYTES);
-    batch.put(pieceKey(id), value);
+    const [key, value] = [pieceKey(id), batch.alloc(VALUE_HEADER_BYTES + added.piece.length).fill(VALUE_VERSION, 0, 1)];
+    sealWithSum(key, value, VALUE_HEADER_BYTES, added.facts.checksum);
+    batch.putWithPiece(key, value, added.piece);
   }
 }
 

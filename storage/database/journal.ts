@@ -250,7 +250,9 @@ function writeFrame(out: ByteWriter, stamp: Buffer, batch: WriteBatch): void {
     bytes[at + 1] = key.length;
     at = copyBytes(bytes, writeU32BE(bytes, at + 2, value?.length ?? 0), key, 0, key.length);
     if (value === null) continue;
-    bytes.set(value, at);
+    const piece = batch.hollow?.[i];
+    if (piece === undefined) bytes.set(value, at);
+    else bytes.set(piece, at + value.copy(bytes, at, 0, value.length - piece.length));
     if (value.length >= REUSED_BYTES_MIN) {
       sum = crc32OfSealed(key, value, crc32(bytes.subarray(summedTo, at + VALUE_HEADER_BYTES), sum));
       summedTo = at + value.length;

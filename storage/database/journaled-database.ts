@@ -151,6 +151,11 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
     return isEnding ? 1 : (this.journal.liveBytes + bytes) / this.bytesMax;
   }
 
+  /** True in the last quarter of a journal that has grown. Its checkpoint would find a new value alive. */
+  get isNearlyFull(): boolean {
+    return this.journal.bytes > (GROWTH_FACTOR_MAX - 1) * this.bytesMax;
+  }
+
   private get isUsable(): boolean {
     return this.isEnabled && !this.needsCheckpoint && this.isLevelSynced && this.fault === null;
   }
@@ -181,6 +186,7 @@ export class JournaledDatabase<Level extends KeyValueDatabase = KeyValueDatabase
   private async writeThrough(batch: WriteBatch, isSync: boolean): Promise<void> {
     if (this.fault !== null) throw this.fault;
     this.bypassBytes -= batch.bytes;
+    batch.fill();
     if (this.journal.bytes > 0 || (this.isEnabled && this.needsCheckpoint)) return this.writeCheckpoint(batch);
     await called((done) => this.level.write(batch, isSync, done));
     this.isLevelSynced = isSync;

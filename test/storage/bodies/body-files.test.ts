@@ -43,6 +43,17 @@ describe('body files', ON_LINUX, () => {
     });
   }
 
+  test('a part avoids the last quarter of a journal that has grown, but a record does not', async (t) => {
+    const world = await World.open(t, { writeBufferBytes: MIB });
+    const write = (...changes: Change[]) => world.write(changes, true, batchOf(changes, 0));
+    await write([part(0), noise(80 * KIB)]); // so much live data lets the journal grow
+    for (let i = 0; i < 155; i++) await write([record(0), noise(20 * KIB)]);
+    assert.equal(await world.rowCount(), 0);
+    await write([part(2), noise(10 * KIB)]);
+    assert.equal(await world.rowCount(), 1);
+    await world.assertIntact();
+  });
+
   for (const seed of [1, 2, 3]) {
     test(`reads see what was written, within their limits, across rewrites and crashes (seed ${seed})`, async (t) => {
       const world = await World.open(t, { writeBufferBytes: 256 * KIB });

@@ -39,7 +39,7 @@ export const noise = (bytes = 10 * KIB): Buffer => randomBytes(bytes).fill(1, 0,
 
 export function batchOf(changes: readonly Change[], backlogBytes = 100 * MIB): WriteBatch {
   const batch = new WriteBatch();
-  batch.hollow = new Map();
+  batch.hollow = [];
   batch.put(Buffer.from('c'), noise(20));
   for (const [key, value] of changes) {
     batch.noteBacklog(queueIdOf(key), backlogBytes);

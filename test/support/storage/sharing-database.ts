@@ -41,8 +41,12 @@ export class SharingDatabase extends WrappedDatabase {
   override write(batch: WriteBatch, isSync: boolean, done: WriteDone): void {
     this.checkCounts();
     const offers = this.pieces.offersIn(batch);
-    if (offers === null) super.write(batch, isSync, done);
-    else this.pieces.share(batch, offers).then(() => super.write(batch, isSync || batch.isSync, done), done);
+    const write = (isSynced: boolean): void => {
+      batch.fill();
+      super.write(batch, isSynced, done);
+    };
+    if (offers === null) write(isSync);
+    else this.pieces.share(batch, offers).then(() => write(isSync || batch.isSync), done);
   }
 
   override read(range: KeyRange, done: ReadDone): void {
