@@ -15,20 +15,34 @@ export const LARGE_BYTES = 240 * 1024;
 export const PACED_BYTES_MAX = 256 * 1024 * 1024;
 /** One large frame. Each further one would delay small messages. */
 const ROUND_BYTES_MIN = LARGE_BYTES;
-/** After this many rounds in which only one queue has used the links of a node, rounds are three times as large. */
+/** After this many rounds in which only queues with large frames have used the links of a node, rounds are larger. */
 export const LONE_ROUNDS = 1024;
+/** The frames in such a round. */
+export const LONE_FRAMES = 4;
+/** A queue counts as large until the node has seen at least this many further large frames. */
+export const LARGE_FRAMES_KEPT = 1024;
 /** A frame in which an id has replaced the piece counts with this share of its size, for the work of its receiver. */
 const KNOWN_SHARE = 1 / 8;
 
-/** The queue that has last used a link of this node, and the number of rounds since another one did. */
-export class LoneQueue {
+/** Knows whether the links of this node carry only the traffic of queues with large frames. */
+export class LargeTraffic {
+  /** The rounds since another queue has used a link. */
   rounds = 0;
-  private queueId = 0;
+  private frameCount = 0;
+  /** By queue id: the number of its last large frame. */
+  private readonly lastFrames = new Map<number, number>();
 
-  /** Hot path. */
-  note(queueId: number): void {
-    if (queueId !== this.queueId) this.rounds = 0;
-    this.queueId = queueId;
+  /** Call it for each frame or body that is sent, and for large ones that this node answers. Hot path. */
+  note(queueId: number, bytes: number): void {
+    if (bytes >= LARGE_BYTES) this.noteLarge(queueId);
+    else if (this.rounds > 0 && !this.lastFrames.has(queueId)) this.rounds = 0;
+  }
+
+  private noteLarge(queueId: number): void {
+    this.lastFrames.set(queueId, ++this.frameCount);
+    if (this.frameCount % LARGE_FRAMES_KEPT !== 0) return;
+    for (const [id, last] of this.lastFrames)
+      if (last <= this.frameCount - LARGE_FRAMES_KEPT) this.lastFrames.delete(id);
   }
 }
 
@@ -65,8 +79,8 @@ export class LinkPace {
   }
 
   private readonly onSent = (): void => {
-    const { loneQueue } = this.network;
-    const factor = loneQueue !== undefined && ++loneQueue.rounds > LONE_ROUNDS ? 3 : 1;
+    const { largeTraffic } = this.network;
+    const factor = largeTraffic !== undefined && ++largeTraffic.rounds > LONE_ROUNDS ? LONE_FRAMES : 1;
     this.leftBytes = Math.max(factor * ROUND_BYTES_MIN, this.network.queuedBytes(this.nodeId) / 2);
     this.run();
     this.frames.onRound();

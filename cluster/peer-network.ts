@@ -12,7 +12,7 @@
 
 import type { PeerIdentity } from '../proto/peer/peer-identity.ts';
 import type { OutgoingFrame } from '../proto/peer/split-frame.ts';
-import type { LoneQueue } from './link-pace.ts';
+import type { LargeTraffic } from './link-pace.ts';
 
 /**
  * The two channels to a peer. Each one delivers frames in order and has its own connection, so that control
@@ -72,7 +72,7 @@ export interface PeerNetwork {
   /** The port at which other nodes reach this one. 0 if there is none, or not yet. */
   readonly port: number;
   /** Shared by the senders of all queues. Without it, rounds keep their size. */
-  readonly loneQueue?: LoneQueue;
+  readonly largeTraffic?: LargeTraffic;
   /** Adds a listener. Call this before the first link. */
   subscribe(listener: PeerListener): void;
   /**

@@ -1,23 +1,31 @@
 /** The size of the rounds in which large frames enter a link. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LARGE_BYTES, LinkPace, LONE_ROUNDS, LoneQueue } from '../../cluster/link-pace.ts';
+import {
+  LARGE_BYTES,
+  LARGE_FRAMES_KEPT,
+  LargeTraffic,
+  LinkPace,
+  LONE_FRAMES,
+  LONE_ROUNDS,
+} from '../../cluster/link-pace.ts';
 import type { PeerNetwork } from '../../cluster/peer-network.ts';
 
 /** @param wireBytes what each large frame adds to the queue of the link */
 function paced(wireBytes: number) {
-  const loneQueue = new LoneQueue();
+  const largeTraffic = new LargeTraffic();
   let [queuedBytes, frameCount] = [0, 0];
   let next = (): void => pace.run();
   const network: Partial<PeerNetwork> = {
-    loneQueue,
+    largeTraffic,
     queuedBytes: () => queuedBytes,
     whenSent(_nodeId, call) {
       next = call;
     },
   };
   const sendNext = (): number => {
-    loneQueue.note(1);
+    largeTraffic.note(frameCount % 2, LARGE_BYTES);
+    largeTraffic.note(0, 100);
     queuedBytes += wireBytes;
     frameCount++;
     return LARGE_BYTES;
@@ -29,15 +37,27 @@ function paced(wireBytes: number) {
     next();
     return frameCount;
   };
-  return { loneQueue, round };
+  return { largeTraffic, round };
 }
 
-test('a round has one frame, and three only while no other queue uses the links', () => {
-  const { loneQueue, round } = paced(LARGE_BYTES);
+test('a round has one frame, and more only while all queues on the links have large frames', () => {
+  const { largeTraffic, round } = paced(LARGE_BYTES);
   assert.deepEqual(new Set(Array.from({ length: 1 + LONE_ROUNDS }, round)), new Set([1]));
-  assert.deepEqual([round(), round()], [3, 3]);
-  loneQueue.note(2);
+  assert.deepEqual([round(), round()], [LONE_FRAMES, LONE_FRAMES]);
+  largeTraffic.note(2, LARGE_BYTES);
+  largeTraffic.note(2, 100);
+  assert.equal(round(), LONE_FRAMES);
+  largeTraffic.note(3, 100);
   assert.deepEqual([round(), round()], [1, 1]);
+});
+
+test('a queue whose last large frame was long ago makes the rounds small again', () => {
+  const { largeTraffic, round } = paced(LARGE_BYTES);
+  largeTraffic.note(2, LARGE_BYTES);
+  for (let i = 0; i < LONE_ROUNDS + 2 * LARGE_FRAMES_KEPT; i++) round();
+  assert.equal(round(), LONE_FRAMES);
+  largeTraffic.note(2, 100);
+  assert.equal(round(), 1);
 });
 
 test('a round has eight frames with ids, but only one that waits outside a full link', () => {

@@ -34,7 +34,7 @@ export class ReplicaOutbox implements PacedFrames {
   /** @param frame one of `replication-frames` */
   send(frame: OutgoingFrame): void {
     const queueId = queueIdOf(headOf(frame));
-    this.network.loneQueue?.note(queueId);
+    this.network.largeTraffic?.note(queueId, frame.length);
     let frames = this.waiting.get(queueId);
     if (frames === undefined) {
       if (frame.length < LARGE_BYTES) {

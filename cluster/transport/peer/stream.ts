@@ -41,7 +41,8 @@ export interface StreamSink {
 const LAST_MESSAGE_MS = 500;
 /** The bytes of messages that one `CREDIT` stands for. Part of the protocol. */
 const CREDIT_BYTES = 512 * 1024;
-const WRITE_BYTES_MAX = 1024 * 1024;
+/** Room for a round of four large frames, and for the small ones between them. */
+const WRITE_BYTES_MAX = (1024 + 16) * 1024;
 const BUSY_MS_MAX = 10;
 /** Messages that follow each other within this time count as one period of work. */
 const IDLE_MS = 0.2;

@@ -33,7 +33,7 @@ import {
   takenBytes,
 } from '../../../proto/peer/relay-frames.ts';
 import { joinFrame, type OutgoingFrame } from '../../../proto/peer/split-frame.ts';
-import { LoneQueue } from '../../link-pace.ts';
+import { LargeTraffic } from '../../link-pace.ts';
 import {
   type FrameHandler,
   PEER_QUEUE_LOW_BYTES,
@@ -103,7 +103,7 @@ export interface RelayedLinksOptions {
 }
 
 export class RelayedLinks implements PeerNetwork, PeerListener, FrameHandler {
-  readonly loneQueue = new LoneQueue();
+  readonly largeTraffic = new LargeTraffic();
   /** The size of all frames that this node has sent. */
   sentBytes = 0;
   private readonly options: RelayedLinksOptions;

@@ -89,7 +89,7 @@ export class LinkCarrier implements Carrier, QueuePath, PacedFrames, Flushable {
   }
 
   pathOf(queueId: number, bodyBytes = 0): QueuePath {
-    this.network.loneQueue?.note(queueId);
+    this.network.largeTraffic?.note(queueId, bodyBytes);
     const known = this.largeQueues.size === 0 ? undefined : this.largeQueues.get(queueId);
     if (known !== undefined) return known;
     if (bodyBytes < LARGE_BYTES) return this;

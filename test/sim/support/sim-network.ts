@@ -7,7 +7,7 @@
  * kernel's buffer. It arrives if the block ends soon, and is lost with the link otherwise.
  */
 
-import { LoneQueue } from '../../../cluster/link-pace.ts';
+import { LargeTraffic } from '../../../cluster/link-pace.ts';
 import type { DiskStart } from '../../../cluster/metadata/disk-starts.ts';
 import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
 import {
@@ -58,8 +58,8 @@ class Direction {
   constructor(from: SimEndpoint, to: SimEndpoint) {
     this.from = from;
     this.to = to;
-    this.pieces =
-      Math.min(from.protocolVersion, to.protocolVersion) < PIECES_VERSION ? null : new SimPieces(from.pieces);
+    const version = Math.min(from.protocolVersion, to.protocolVersion);
+    this.pieces = version < PIECES_VERSION ? null : new SimPieces(from.pieces, version);
   }
 
   callSends(link: Link): void {
@@ -103,7 +103,7 @@ export class SimEndpoint implements PeerNetwork {
   readonly up = new Map<string, Link>();
   readonly drains = new Map<string, (() => void)[]>();
   readonly pieces: PieceCache;
-  readonly loneQueue = new LoneQueue();
+  readonly largeTraffic = new LargeTraffic();
   clusterId: () => string | null = () => null;
   starts: readonly DiskStart[] = [];
   protocolVersion = FEATURE_LEVEL;
