@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { BODY_PART_BYTES_MAX, ContentAssembler } from '../../node/amqp091/publishing/content-assembler.ts';
-import { BufferPool } from '../../node/network/output/buffer-pool.ts';
-import { FakeTimers } from './support/fakes.ts';
+import { ContentAssembler } from '../../node/amqp091/publishing/content-assembler.ts';
+import { bulk } from '../../proto/base/bytes/bulk-buffer.ts';
+import { PART_BODY_BYTES } from '../../proto/entry/part-entry.ts';
+import { behindLead, ROOM_BYTES } from '../../proto/entry/part-room.ts';
 
 const KIB = 1024;
 
@@ -16,8 +17,8 @@ function header(bodyBytes: number): Buffer {
 }
 
 /** Returns an assembler that has received the method and the header. */
-function assembling(bodyBytes: number, pool = new BufferPool(new FakeTimers())): ContentAssembler {
-  const content = new ContentAssembler(128 * KIB * KIB, pool);
+function assembling(bodyBytes: number): ContentAssembler {
+  const content = new ContentAssembler(128 * KIB * KIB);
   content.begin(Buffer.alloc(0));
   const payload = header(bodyBytes);
   content.onHeader(payload, 0, payload.length);
@@ -30,7 +31,7 @@ function patterned(bytes: number): Buffer {
   return body;
 }
 
-test('a body cut into any pieces comes out whole, in parts of at most 256 KiB', async () => {
+test('a body cut into any pieces comes out whole, in the parts of a log, each with room for its entry', async () => {
   const body = patterned(900 * KIB);
   const sizes = fc.array(fc.oneof(fc.integer({ min: 1, max: 40 * KIB }), fc.integer({ min: 1, max: 300 * KIB })), {
     minLength: 1,
@@ -44,40 +45,47 @@ test('a body cut into any pieces comes out whole, in parts of at most 256 KiB', 
         // The piece lies inside a separate chunk, as if it came from a socket.
         const chunk = Buffer.concat([Buffer.alloc(7), body.subarray(at, end)]);
         isWhole = content.onBody(chunk, 7, chunk.length);
+        chunk.fill(0);
         assert.equal(isWhole, end === body.length);
         at = end;
       }
       const { head, propertiesEnd, tail } = content.take();
-      const parts = [head.subarray(propertiesEnd), ...tail];
-      assert.ok(parts.every((part) => part.length <= BODY_PART_BYTES_MAX));
-      assert.ok(Buffer.concat(parts).equals(body));
+      assert.equal(head.length, propertiesEnd);
+      assert.ok(tail.slice(0, -1).every((part) => part.length === PART_BODY_BYTES));
+      assert.ok(tail.every((part) => behindLead(Buffer.alloc(ROOM_BYTES), part)?.buffer === part.buffer));
+      assert.ok(Buffer.concat(tail).equals(body));
     }),
     { numRuns: 60 },
   );
 });
 
-test('a piece that fills most of its chunk is not copied, but a small piece of a large chunk is', () => {
-  const body = patterned(640 * KIB);
-  const content = assembling(body.length);
-  content.onBody(body, 0, 256 * KIB);
-  const own = Buffer.allocUnsafeSlow(64 * KIB);
-  body.copy(own, 0, 256 * KIB);
-  content.onBody(own, 0, own.length);
-  const shared = Buffer.allocUnsafeSlow(256 * KIB);
-  body.copy(shared, 0, 320 * KIB);
-  content.onBody(shared, 0, 64 * KIB);
-  content.onBody(body, 384 * KIB, body.length);
-  const { head, propertiesEnd, tail } = content.take();
-  assert.ok(Buffer.concat([head.subarray(propertiesEnd), ...tail]).equals(body));
-  assert.equal(tail.filter((part) => part.buffer === own.buffer).length, 1);
-  assert.ok(tail.every((part) => part.buffer !== shared.buffer));
+test('an announced size costs no memory: a body takes at most four times its bytes, apart from 4 KiB', (t) => {
+  const allocate = t.mock.method(Buffer, 'allocUnsafeSlow');
+  const content = assembling(100 * KIB * KIB);
+  const piece = Buffer.alloc(100);
+  const bulkBefore = bulk.bytes;
+  for (let bytes = piece.length; bytes < 15 * KIB; bytes += piece.length) {
+    content.onBody(piece, 0, piece.length);
+    assert.ok(allocate.mock.calls.at(-1)!.arguments[0] <= 4 * KIB + 4 * bytes);
+  }
+  assert.equal(bulk.bytes, bulkBefore);
 });
 
-test('a piece larger than a part is cut', () => {
-  const body = patterned(1024 * KIB);
-  const content = assembling(body.length);
-  content.onBody(body, 0, 300 * KIB);
-  content.onBody(body, 300 * KIB, body.length);
-  const { head, tail } = content.take();
-  assert.ok([head, ...tail].every((part) => part.length <= BODY_PART_BYTES_MAX + 2));
+test('a body that comes back from a file is cut into the parts of a log', () => {
+  for (const [bytes, expected] of [
+    [64 * KIB, [64 * KIB]],
+    [256 * KIB, [0, PART_BODY_BYTES, 64]],
+  ] as const) {
+    const [body, content] = [patterned(bytes), assembling(bytes)];
+    content.onBody(body, 0, 1000);
+    const file = content.takeParts();
+    content.onBody(body, 1000, bytes);
+    const { head, propertiesEnd, tail } = content.restore(Buffer.concat([...file, ...content.takeParts()]));
+    const parts = [head.subarray(propertiesEnd), ...tail];
+    assert.deepEqual(
+      parts.map(({ length }) => length),
+      expected,
+    );
+    assert.ok(Buffer.concat(parts).equals(body));
+  }
 });

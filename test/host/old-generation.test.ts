@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
-import { canBuffersGrow, growthPercentage, nextAllowance } from '../../node/host/old-generation.ts';
+import { bufferFactor, canBuffersGrow, growthPercentage } from '../../node/host/old-generation.ts';
 
 const MEBIBYTE = 1024 * 1024;
 const urlOf = (path: string) => JSON.stringify(new URL(`../../node/${path}.ts`, import.meta.url).href);
@@ -15,47 +15,53 @@ test('a small heap may grow by 24 MiB, a medium one may double, and a large one 
   assert.deepEqual(percentages, [600, 600, 150, 100, 50, 100, 100, 0]);
 });
 
-for (const [what, before, sinceLastMs, room, buffers, after] of [
-  ['doubles while collections are frequent', 24, 100, 1000, 70, 48],
-  ['does not rise for small messages, which have few buffers', 24, 100, 1000, 12, 24],
-  ['falls when the large messages have gone', 96, 100, 1000, 12, 48],
-  ['has an upper bound', 192, 100, 10_000, 70, 192],
-  ['takes at most a third of the room below the watermark', 96, 100, 120, 70, 40],
-  ['keeps its minimum without room', 96, 100, -50, 70, 24],
-  ['stays at a collection every second', 96, 1000, 1000, 70, 96],
-  ['falls when collections are rare', 96, 10_000, 1000, 70, 48],
+for (const [what, room, growth] of [
+  ['is at most 192 MiB', 10_000, 192],
+  ['takes at most a third of the room below the watermark', 120, 40],
+  ['keeps its minimum without room', -50, 24],
 ] as const) {
-  test(`the allowance ${what}`, () => {
-    assert.equal(nextAllowance(before * MEBIBYTE, sinceLastMs, room * MEBIBYTE, buffers * MEBIBYTE), after * MEBIBYTE);
+  test(`the growth of buffers ${what}`, () => {
+    assert.equal(256 * bufferFactor(256 * MEBIBYTE, room * MEBIBYTE), 256 + growth);
   });
 }
 
-test('large buffers that outlive the young generation cause fewer full collections if there is room', {
-  skip: !canBuffersGrow && 'this V8 has a fixed limit',
-}, () => {
-  const collectionsWith = (roomBytes: number): number => {
-    const script = `
-      import { constants, PerformanceObserver } from 'node:perf_hooks';
-      import { setImmediate } from 'node:timers/promises';
-      import { keepFullCollectionsRare } from ${urlOf('host/old-generation')};
-      let count = 0;
-      const isFull = ({ detail }) => detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR;
-      new PerformanceObserver((list) => (count += list.getEntries().filter(isFull).length)).observe({ entryTypes: ['gc'] });
-      keepFullCollectionsRare(() => ${roomBytes});
-      const inTransit = [];
-      for (let turn = 0; turn < 2000; turn++) {
-        inTransit[turn % 8] = Buffer.allocUnsafeSlow(${MEBIBYTE});
-        if (turn % 2 === 0) gc({ type: 'minor' });
-        await setImmediate();
-      }
-      console.log(count);`;
-    const flags = ['--expose-gc', '--input-type=module'];
-    const { stdout, stderr } = spawnSync(process.execPath, [...flags, '-e', script], { encoding: 'utf8' });
-    assert.equal(stderr, '');
-    return Number(stdout);
-  };
-  const [without, withRoom] = [collectionsWith(0), collectionsWith(1024 * MEBIBYTE)];
-  assert.ok(withRoom < 0.75 * without, `${withRoom} full collections, and ${without} without room`);
+/** Returns the full collections for 2,000 buffers of 1 MiB that outlive the young generation. */
+function collectionsWith(roomBytes: number, liveCount: number, ...flags: string[]): number {
+  const script = `
+    import { constants, PerformanceObserver } from 'node:perf_hooks';
+    import { setImmediate } from 'node:timers/promises';
+    import { keepFullCollectionsRare } from ${urlOf('host/old-generation')};
+    let count = 0;
+    const isFull = ({ detail }) => detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR;
+    new PerformanceObserver((list) => (count += list.getEntries().filter(isFull).length)).observe({ entryTypes: ['gc'] });
+    keepFullCollectionsRare(() => ${roomBytes});
+    const inTransit = [];
+    for (let turn = 0; turn < 2000; turn++) {
+      inTransit[turn % ${liveCount}] = Buffer.allocUnsafeSlow(${MEBIBYTE});
+      if (turn % 2 === 0) gc({ type: 'minor' });
+      await setImmediate();
+    }
+    console.log(count);`;
+  const words = [...flags, '--expose-gc', '--input-type=module', '-e', script];
+  const { stdout, stderr } = spawnSync(process.execPath, words, { encoding: 'utf8' });
+  assert.equal(stderr, '');
+  return Number(stdout);
+}
+
+const WITH_FLAGS = { skip: !canBuffersGrow && 'this V8 has a fixed limit' };
+
+test(
+  'large buffers that outlive the young generation cause fewer full collections if there is room',
+  WITH_FLAGS,
+  () => {
+    const [without, withRoom] = [collectionsWith(0, 100), collectionsWith(1024 * MEBIBYTE, 100)];
+    assert.ok(withRoom < 0.75 * without, `${withRoom} full collections, and ${without} without room`);
+  },
+);
+
+test('buffers far above the limit of the heap cause at most a full collection for each 25 MiB', WITH_FLAGS, () => {
+  const count = collectionsWith(1024 * MEBIBYTE, 500, '--max-old-space-size=100');
+  assert.ok(count <= 80, `${count} full collections`);
 });
 
 test('a higher growth percentage delays the next full collection', () => {

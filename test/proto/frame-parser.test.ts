@@ -167,8 +167,8 @@ function hugeHeader(): Buffer {
 }
 
 test('an incomplete large publish is passed on frame by frame, its body in pieces; a small one waits', () => {
-  const large = publish(1, Buffer.alloc(200_000));
-  const small = publish(1, Buffer.alloc(100_000));
+  const large = publish(1, Buffer.alloc(100_000));
+  const small = publish(1, Buffer.alloc(65_536));
   for (const [stream, early, all] of [
     [large, ['method', 'header', 'body'], ['method', 'header', 'body', 'body']],
     [small, [], ['method', 'header', 'body']],

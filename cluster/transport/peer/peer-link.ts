@@ -115,8 +115,9 @@ export class PeerLink implements Flushable {
     this.token = control.linkToken;
     this.isDialed = streams.isDialed;
     this.streams = [control.stream, bulk.stream];
-    const hasPieces = this.identity.protocolVersion >= PIECES_VERSION;
-    this.pieces = hasPieces ? new LinkPieces(host.pieces, (frame) => this.queue(PeerChannel.bulk, frame)) : null;
+    const version = this.identity.protocolVersion;
+    const queue = (frame: OutgoingFrame): void => this.queue(PeerChannel.bulk, frame);
+    this.pieces = version >= PIECES_VERSION ? new LinkPieces(host.pieces, queue, version) : null;
     this.sinks = [
       this.sinkOf(PeerChannel.control, (reason) => this.closed(reason)),
       this.sinkOf(PeerChannel.bulk, (reason) => this.bulkClosed(reason)),

@@ -110,7 +110,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, HolderOwner
   }
 
   get isCopying(): boolean {
-    return this.content?.isCopying ?? false;
+    return this.content?.state === 'body';
   }
 
   onBody(bytes: Buffer, start: number, end: number): void {
@@ -130,7 +130,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, HolderOwner
       mustWait: () => unlessRefused(AmqpError, () => this.wouldBlock(this.content!)),
       onHeld: (isHeld: boolean) => this.onHeld(isHeld),
     };
-    this.content = new ContentAssembler(host.maxMessageBytes, host.outbox.pool);
+    this.content = new ContentAssembler(host.maxMessageBytes);
     this.body = new UnfinishedBody(host.context.spool, host.memory, reader, `body:${number}`, this.content);
     return this.content;
   }
@@ -175,7 +175,7 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, HolderOwner
     }
   }
 
-  private publishContent({ head, propertiesEnd, tail, lent }: Content, args: Buffer, bodyBytes: number): void {
+  private publishContent({ head, propertiesEnd, tail }: Content, args: Buffer, bodyBytes: number): void {
     const cached = this.findRoute(args, 0, args.length);
     const { address } = cached.route;
     const message = this.validator.admit(
@@ -190,7 +190,6 @@ export class ChannelPublish implements PublisherSink, ConfirmsOwner, HolderOwner
       false,
     );
     if (message instanceof Refusal) throw refusalError(message, MethodId.basicPublish);
-    message.lentParts = lent;
     this.publish(cached, message);
   }
 

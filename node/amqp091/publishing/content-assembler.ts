@@ -4,8 +4,8 @@
  *   method -- basic.publish --> header -- size 0 --> method
  *                                 \---- size > 0 --> body -- complete --> method
  *
- * The body is collected in parts of at most 256 KiB. They grow as bytes arrive, so an announced size costs no memory.
- * Bodies of 1 MiB or more use parts from a pool, because allocating, zeroing and collecting so much memory is slow.
+ * A body above 64 KiB is copied once, into the parts in which logs and links pass it on (proto/entry/part-room.ts). A part
+ * grows as bytes arrive, so an announced size costs no memory.
  *
  * A body above the size limit is counted but not kept (behaviour 105). If a body is longer than announced, the channel
  * keeps waiting for its end, as in RabbitMQ (behaviour 40).
@@ -15,22 +15,14 @@
 import { AmqpError, ReplyCode } from '../../../proto/amqp091/errors.ts';
 import { MethodId } from '../../../proto/amqp091/methods.generated.ts';
 import { ownBytes } from '../../../proto/base/bytes/copy-bytes.ts';
-import { NO_PARTS, partsOf } from '../../../proto/entry/message.ts';
-import { type BufferPool, PART_BUFFER_BYTES } from '../../network/output/buffer-pool.ts';
+import { hasParts } from '../../../proto/entry/entry-codec.ts';
+import { PART_BODY_BYTES } from '../../../proto/entry/part-entry.ts';
+import { newPart } from '../../../proto/entry/part-room.ts';
 import { unexpectedFrame } from '../method-errors.ts';
 
-/**
- * Maximum size of one part of a body. This also limits the size of a stored value, a peer frame and a copy. See
- * Message.bodyTail.
- */
-export const BODY_PART_BYTES_MAX = PART_BUFFER_BYTES;
-/** Bodies of at least this size use parts from the pool. */
-export const LENT_BODY_BYTES_MIN = 1024 * 1024;
 const PART_BYTES_MIN = 4 * 1024;
-/** A part has room for at most this many times the bytes that have arrived. */
+/** A part has room for at most this many times the bytes of the content that have arrived. */
 const GROWTH_FACTOR = 4;
-/** In a large body, frames of at least this size are kept without a copy. */
-const KEPT_BYTES_MIN = 32 * 1024;
 /** Offset of the property flags, after class, weight and body size. */
 const PROPERTIES_AT = 12;
 const BASIC_CLASS = 60;
@@ -38,12 +30,10 @@ const TWO_TO_32 = 4_294_967_296;
 const NO_BYTES = Buffer.alloc(0);
 
 export interface Content {
-  /** Properties and the head of the body; the property flags begin at 0. */
+  /** Properties, and the body unless it has parts; the property flags begin at 0. */
   readonly head: Buffer;
   readonly propertiesEnd: number;
   readonly tail: readonly Buffer[];
-  /** The parts of the tail that belong to the pool. */
-  readonly lent: readonly Buffer[];
 }
 
 export class ContentAssembler {
@@ -57,19 +47,16 @@ export class ContentAssembler {
   private hasGivenParts = false;
   private givenProperties: Buffer | null = null;
   private readonly bodyBytesMax: number;
-  private readonly pool: BufferPool;
   private propertiesBytes = 0;
   private receivedBytes = 0;
   private parts: Buffer[] = [];
-  private lent: Buffer[] = [];
   private part: Buffer = NO_BYTES;
   private filledBytes = 0;
   /** How large `part` will be when it is full. */
   private partBytes = 0;
 
-  constructor(bodyBytesMax: number, pool: BufferPool) {
+  constructor(bodyBytesMax: number) {
     this.bodyBytesMax = bodyBytesMax;
-    this.pool = pool;
   }
 
   get isTooLarge(): boolean {
@@ -79,16 +66,6 @@ export class ContentAssembler {
   /** Those of the unfinished message. Null if they are large, and `takeParts` has returned them. */
   get properties(): Buffer | null {
     return this.hasGivenParts ? this.givenProperties : (this.parts[0] ?? this.part).subarray(0, this.propertiesBytes);
-  }
-
-  /** True if no reference to the buffers of body frames is kept. */
-  get isCopying(): boolean {
-    return this.state === 'body' && !this.mayKeep;
-  }
-
-  /** A smaller body is copied into one piece, and a larger one into parts of the pool, unless it goes to a file. */
-  private get mayKeep(): boolean {
-    return this.hasGivenParts || (this.bodyBytes > BODY_PART_BYTES_MAX && this.bodyBytes < LENT_BODY_BYTES_MIN);
   }
 
   /** True if the body is collected: it is neither above the limit nor longer than announced. */
@@ -122,13 +99,13 @@ export class ContentAssembler {
     this.gatheredBytes = this.propertiesBytes;
     this.hasGivenParts = false;
     this.parts = [];
-    this.startPart(this.propertiesBytes + Math.min(this.isTooLarge ? 0 : this.bodyBytes, BODY_PART_BYTES_MAX));
+    this.startPart(this.propertiesBytes + (this.isTooLarge || hasParts(this.bodyBytes) ? 0 : this.bodyBytes));
     this.fill(bytes, start + PROPERTIES_AT, end);
     this.state = this.bodyBytes === 0 ? 'method' : 'body';
     return this.bodyBytes === 0;
   }
 
-  /** @returns true when the content is complete. @throws AmqpError 505 */
+  /** Keeps no reference to `bytes`. @returns true when the content is complete. @throws AmqpError 505 */
   onBody(bytes: Buffer, start: number, end: number): boolean {
     if (this.state === 'method') throw unexpectedFrame('method frame, got non method frame instead', 0);
     if (this.state === 'header') throw this.notContent();
@@ -144,11 +121,11 @@ export class ContentAssembler {
   }
 
   take(): Content {
-    if (this.filledBytes > 0) this.parts.push(this.part.subarray(0, this.filledBytes));
+    const { part, filledBytes } = this;
+    if (filledBytes > 0) this.parts.push(filledBytes === part.length ? part : part.subarray(0, filledBytes));
     const [head = NO_BYTES, ...tail] = this.parts;
-    const { lent } = this;
     this.release();
-    return { head, propertiesEnd: this.propertiesBytes, tail, lent };
+    return { head, propertiesEnd: this.propertiesBytes, tail };
   }
 
   /** Gives away the properties and the part of the body that have arrived since the last call. */
@@ -163,15 +140,17 @@ export class ContentAssembler {
   /** @param whole all that `takeParts` has returned */
   restore(whole: Buffer): Content {
     const propertiesEnd = this.propertiesBytes;
-    const headEnd = propertiesEnd + BODY_PART_BYTES_MAX;
-    return { head: whole.subarray(0, headEnd), propertiesEnd, tail: partsOf(whole.subarray(headEnd)), lent: NO_PARTS };
+    const headEnd = hasParts(this.bodyBytes) ? propertiesEnd : whole.length;
+    const tail: Buffer[] = [];
+    for (let at = headEnd; at < whole.length; at += PART_BODY_BYTES)
+      tail.push(whole.subarray(at, at + PART_BODY_BYTES));
+    return { head: whole.subarray(0, headEnd), propertiesEnd, tail };
   }
 
   /** Discards the collected parts. */
   release(): void {
     this.gatheredBytes = 0;
     this.parts = [];
-    this.lent = [];
     this.part = NO_BYTES;
     this.filledBytes = 0;
     this.partBytes = 0;
@@ -179,40 +158,16 @@ export class ContentAssembler {
 
   private gather(bytes: Buffer, start: number, end: number): void {
     this.gatheredBytes += end - start;
-    if (this.mayKeep && this.isKept(bytes, start, end)) {
-      this.keep(bytes, start, end);
-      return;
-    }
     let at = start;
     while (at < end) {
       if (this.filledBytes === this.partBytes) {
         if (this.filledBytes > 0) this.parts.push(this.part);
-        this.startPart(Math.min(this.bodyBytes - (this.receivedBytes - (end - at)), BODY_PART_BYTES_MAX));
-        if (this.partBytes === BODY_PART_BYTES_MAX && !this.mayKeep) this.borrow();
+        this.startPart(Math.min(this.bodyBytes - (this.receivedBytes - (end - at)), PART_BODY_BYTES));
       }
       const pieceEnd = Math.min(end, at + this.partBytes - this.filledBytes);
       this.fill(bytes, at, pieceEnd);
       at = pieceEnd;
     }
-  }
-
-  private borrow(): void {
-    this.part = this.pool.take(BODY_PART_BYTES_MAX);
-    this.lent.push(this.part);
-  }
-
-  /** Returns whether the frame is kept without a copy, because this body fills most of its buffer. */
-  private isKept(bytes: Buffer, start: number, end: number): boolean {
-    const isHeadFull = this.parts.length > 0 || this.filledBytes === this.partBytes;
-    if (!isHeadFull) return false;
-    const length = end - start;
-    return length >= KEPT_BYTES_MIN && length <= BODY_PART_BYTES_MAX && length * 2 >= bytes.buffer.byteLength;
-  }
-
-  private keep(bytes: Buffer, start: number, end: number): void {
-    if (this.filledBytes > 0) this.parts.push(this.part.subarray(0, this.filledBytes));
-    this.parts.push(bytes.subarray(start, end));
-    this.startPart(Math.min(this.bodyBytes - this.receivedBytes, BODY_PART_BYTES_MAX));
   }
 
   private startPart(partBytes: number): void {
@@ -225,7 +180,8 @@ export class ContentAssembler {
   private fill(bytes: Buffer, start: number, end: number): void {
     const needed = this.filledBytes + end - start;
     if (needed > this.part.length) {
-      const larger = Buffer.allocUnsafeSlow(Math.min(this.partBytes, Math.max(needed * GROWTH_FACTOR, PART_BYTES_MIN)));
+      const size = Math.min(this.partBytes, Math.max(this.gatheredBytes * GROWTH_FACTOR, PART_BYTES_MIN));
+      const larger = this.parts.length > 0 && size === this.partBytes ? newPart(size) : Buffer.allocUnsafeSlow(size);
       this.part.copy(larger, 0, 0, this.filledBytes);
       this.part = larger;
     }

@@ -10,7 +10,8 @@ import { WHOLE_BYTES_MAX } from '../../../cluster/transport/peer/outbox.ts';
 import { PieceCache } from '../../../cluster/transport/peer/piece-cache.ts';
 import { BATCH_BYTES } from '../../../node/broker/stream/appender.ts';
 import { PUBLISH_HEAD_BYTES } from '../../../proto/entry/operation.ts';
-import { PartEntries, partBody } from '../../../proto/entry/part-entry.ts';
+import { HEAD_BYTES, PartEntries, partBody } from '../../../proto/entry/part-entry.ts';
+import { newPart, ROOM_BYTES } from '../../../proto/entry/part-room.ts';
 import { encodeBatch } from '../../../proto/peer/replication-frames.ts';
 import { SplitFrame } from '../../../proto/peer/split-frame.ts';
 import { BatchBuilder } from '../../../proto/stream/batch.ts';
@@ -54,6 +55,24 @@ test('the queues of a fanout share the copy of a part, if epoch, persistence and
   assert.ok(!isShared(() => partOf(1, false)));
   assert.ok(!isShared(() => partOf(1, true, body.subarray(0, -1))));
   assert.ok(!isShared(() => partOf(1, true, body.fill(body.at(-1)! ^ 1, body.length - 1))), 'the memory was reused');
+});
+
+test('a part with room is not copied for the first epoch, and another epoch leaves that entry alone', () => {
+  assert.equal(ROOM_BYTES, PUBLISH_HEAD_BYTES + HEAD_BYTES);
+  const body = newPart(100_000).fill('body');
+  const { message } = queued(0, { body: Buffer.alloc(0) });
+  const partOf = (epoch: number, bytes: Buffer): Buffer => {
+    const fields = { bodyParts: { value: () => [Buffer.alloc(0), bytes] }, bodyBytes: { value: bytes.length } };
+    return new PartEntries(Object.create(message, fields)).next(epoch, true, true)!;
+  };
+  const epochs = [1, 2, 1, 2];
+  const parts = epochs.map((epoch) => partOf(epoch, body));
+  assert.deepEqual(
+    parts.map(({ buffer }) => buffer === body.buffer),
+    [true, false, true, false],
+  );
+  assert.equal(parts[1]!.buffer, parts[3]!.buffer);
+  for (const [i, epoch] of epochs.entries()) assert.ok(parts[i]!.equals(partOf(epoch, Buffer.from(body))));
 });
 
 test('full chunks of a stream, with the longest name and filter, each fit into one message of a link', (t) => {

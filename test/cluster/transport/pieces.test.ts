@@ -8,9 +8,10 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { type TestContext, test } from 'node:test';
 import * as fc from 'fast-check';
-import { HELD_BYTES_MAX, LinkPieces } from '../../../cluster/transport/peer/link-pieces.ts';
-import { KEPT_MS, PieceCache } from '../../../cluster/transport/peer/piece-cache.ts';
+import { HELD_BYTES_MAX, LinkPieces, PIECES_VERSION } from '../../../cluster/transport/peer/link-pieces.ts';
+import { HALVING_MS, KEPT_MS, PieceCache, WANTED_BYTES_MIN } from '../../../cluster/transport/peer/piece-cache.ts';
 import { CACHE_BYTES_MAX, CacheBudget } from '../../../proto/base/collections/cache-budget.ts';
+import { ROOM_BYTES } from '../../../proto/entry/part-room.ts';
 import { joinFrame, PIECE_BYTES_MIN, SplitFrame } from '../../../proto/peer/split-frame.ts';
 import { waitFor } from '../../support/wait-for.ts';
 import { startNodes, TEST_KIND, TestNode, type TestNodeOptions, untilLinked } from './support/peer-nodes.ts';
@@ -18,6 +19,8 @@ import { cardOf, framesIn, RawDialer } from './support/raw-peer.ts';
 import { Wire } from './support/wire.ts';
 
 const withinMs = { timeout: 60_000 };
+/** Two leads that fit into the room before a piece. */
+const ENTRIES = ['entry'.padEnd(ROOM_BYTES), 'other entry'.padEnd(ROOM_BYTES)] as const;
 
 /** Pieces with the same `number >> 1` differ only in a byte that the hash does not read. */
 function frameOf(number: number, lead = '', bytes = PIECE_BYTES_MIN): SplitFrame {
@@ -38,6 +41,8 @@ class End {
   readonly pieces: LinkPieces;
   readonly flying: Buffer[] = [];
   private readonly expected: SplitFrame[] = [];
+  /** What the other end has read, and must never change. */
+  readonly arrived: [parts: Buffer[], frame: SplitFrame][] = [];
   other: End = this;
 
   constructor(cache = cacheOf().cache) {
@@ -62,9 +67,13 @@ class End {
   arrive(): Buffer | undefined {
     const frame = this.flying.shift();
     const parts = frame && (frame[0] === TEST_KIND ? [frame] : this.other.pieces.read(frame));
-    if (parts) assert.ok(Buffer.concat(parts).equals(joinFrame(this.expected.shift()!)), 'the frame has changed');
+    if (parts) assertSame(this.arrived[this.arrived.push([parts, this.expected.shift()!]) - 1]!);
     return parts?.[1];
   }
+}
+
+function assertSame([parts, frame]: End['arrived'][number]): void {
+  assert.ok(Buffer.concat(parts).equals(joinFrame(frame)), 'the frame has changed');
 }
 
 function settle(ends: readonly End[]): void {
@@ -73,7 +82,7 @@ function settle(ends: readonly End[]): void {
 
 test('every frame arrives unchanged, whatever is evicted or ends meanwhile, and nothing is left at rest', async () => {
   const kinds = ['send', 'send', 'send', 'arrive', 'arrive', 'arrive', 'arrive', 'limit', 'time', 'reset'] as const;
-  const step = fc.tuple(fc.constantFrom(...kinds), fc.nat(5), fc.nat(7), fc.constantFrom('', 'lead', 'other lead'));
+  const step = fc.tuple(fc.constantFrom(...kinds), fc.nat(5), fc.nat(7), fc.constantFrom('', '', 'lead', ...ENTRIES));
   let idCount = 0;
   const property = fc.property(fc.array(step, { minLength: 100, maxLength: 200 }), (steps) => {
     const nodes = [cacheOf(), cacheOf(100_000), cacheOf(50_000)];
@@ -91,6 +100,7 @@ test('every frame arrives unchanged, whatever is evicted or ends meanwhile, and 
       else for (const old of ends.splice(index & 6, 2, ...link(index >> 1))) old.pieces.end();
     }
     settle(ends);
+    for (const { arrived } of ends) arrived.forEach(assertSame);
     for (const { cache, budget } of nodes) assert.ok(cache.bytes <= budget.bytesMax);
     for (const { cache } of nodes) cache.expire(nowMs + KEPT_MS);
     settle(ends);
@@ -114,6 +124,50 @@ test('a piece crosses a link once for both directions, and frames with equal lea
   );
   assert.equal(new Set([b.arrive()!.buffer, b.arrive()!.buffer, b.arrive()!.buffer]).size, 1);
   assert.equal(a.send(frameOf(1)), true, 'a piece with the same hash is another piece');
+});
+
+test('a piece stays in the buffer in which it has arrived, when its entry follows', () => {
+  const [a, b] = End.link();
+  a.send(frameOf(0));
+  const { buffer } = a.arrive()!;
+  const isSame = [ENTRIES[0], '', ENTRIES[0], ENTRIES[1]].map((lead) => {
+    a.send(frameOf(0, lead));
+    return a.arrive()!.buffer === buffer;
+  });
+  assert.deepEqual(isSame, [true, true, true, false]);
+  assert.equal(b.send(frameOf(0)), false);
+});
+
+test('a node of 0.17.0 gets a new piece without room', () => {
+  const sent: Buffer[] = [];
+  const frame = frameOf(0);
+  new LinkPieces(new PieceCache(), (one) => sent.push(joinFrame(one)), PIECES_VERSION).send(frame);
+  assert.ok(sent[0]!.equals(Buffer.concat([Buffer.from('03013ff00000000000000200', 'hex'), joinFrame(frame)])));
+});
+
+test('a piece drops its memory when the cache and all links have let go of it', () => {
+  const { cache } = cacheOf();
+  const [first, second] = [End.link(cache), End.link(cache)];
+  const frame = frameOf(0);
+  for (const [end] of [first, second]) end.send(frame);
+  const piece = cache.pieceOf(frame.rest, frame.pieceBytes);
+  cache.clear();
+  settle(first);
+  assert.equal(piece.memory.length, PIECE_BYTES_MIN);
+  settle(second);
+  assert.equal(piece.memory.length, 0);
+});
+
+test('the cache stays small until evicted pieces come back, and shrinks again later', () => {
+  const { cache } = cacheOf();
+  const use = (number: number): void => cache.use(cache.pieceOf(frameOf(2 * number, '', 250_000).rest, 250_000));
+  for (let number = 0; number < 80; number++) use(number);
+  assert.ok(cache.bytes <= WANTED_BYTES_MIN);
+  for (let number = 0; number < 80; number++) use(number);
+  assert.equal(cache.bytes, 80 * 250_000);
+  cache.expire(5 * HALVING_MS);
+  for (let number = 100; number < 180; number++) use(number);
+  assert.ok(cache.bytes <= WANTED_BYTES_MIN);
 });
 
 test('a node holds a piece once for all its links, and without the rest of a large buffer', () => {
@@ -161,6 +215,7 @@ test('a frame that breaks the rules of ids is refused', () => {
     'a forgotten id': [full, forget, short],
     'an id that is forgotten twice': [full, forget, forget],
     'a tiny piece': [full.subarray(0, 100)],
+    'room before a known piece': [full, Buffer.concat([short, Buffer.alloc(ROOM_BYTES)]).fill(2, 1, 2)],
     'a cut head': [full, short.subarray(0, -1)],
     'a cut id': [full, forget.subarray(0, -1)],
   };

@@ -24,8 +24,8 @@ export function simulatedCache(choice: number): PieceCache {
 export class SimPieces extends LinkPieces {
   private readonly queued: Buffer[];
 
-  constructor(cache: PieceCache, queued: Buffer[] = []) {
-    super(cache, (frame) => queued.push(Buffer.from(joinFrame(frame))));
+  constructor(cache: PieceCache, version: number, queued: Buffer[] = []) {
+    super(cache, (frame) => queued.push(Buffer.from(joinFrame(frame))), version);
     this.queued = queued;
   }
 

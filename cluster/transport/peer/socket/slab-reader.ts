@@ -8,6 +8,7 @@
  * Successive reads fill one slab, because each allocation is expensive. No byte of a slab is written twice, so the
  * receiver may keep its views. Only the beginning of a message that does not fit is copied, to the next slab.
  */
+import { bulkBuffer } from '../../../../proto/base/bytes/bulk-buffer.ts';
 import { FRAME_HEADER_BYTES } from '../../../../proto/peer/frame-kinds.ts';
 import { LINK_MESSAGE_BYTES_MAX } from '../link-codec.ts';
 import { STREAM_MESSAGE_BYTES_MAX } from '../outbox.ts';
@@ -79,7 +80,7 @@ export class SlabReader {
   private makeRoom(bytes: number): void {
     if (this.start + bytes <= this.slab.length) return;
     const count = this.isAdmitted ? Math.max(1, Math.floor(SLAB_BYTES / bytes)) : 1;
-    const slab = Buffer.allocUnsafeSlow(count * bytes + SPARE_BYTES);
+    const slab = bulkBuffer(count * bytes + SPARE_BYTES);
     this.end = this.slab.copy(slab, 0, this.start, this.end);
     this.start = 0;
     this.slab = slab;
