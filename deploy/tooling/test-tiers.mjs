@@ -253,6 +253,7 @@ export const longTests = [
   'clustered/alarms',
   'clustered/backup',
   'clustered/decommission',
+  'clustered/large-bodies',
   'clustered/members',
   'clustered/queues-that-end',
   'clustered/replicated',
