@@ -1,8 +1,10 @@
 // Measures bodies of 16 kB to 8 MB on a cluster: `node bench/sizes.mjs`, after `npm run build`. Each size runs through one
 // queue, through ten queues, and through a fanout to ten queues. Messages are persistent and confirmed, and prefetch is 16.
+import { writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { workload } from './cluster/workloads.mjs';
 import { root, WarrenNode } from './support/broker-node.mjs';
+import { makeCertificate } from './support/certificate.mjs';
 import { clusterKinds } from './support/clusters.mjs';
 import { less, more } from './support/figures.mjs';
 import { LoadGenerator } from './support/load.mjs';
@@ -45,6 +47,7 @@ const options = option.read('node bench/sizes.mjs [options]', {
   seconds: option.seconds(4),
   warmup: option.warmup(2, 'unmeasured seconds before each run'),
   plain: option.flag('also measures Warren without encrypted links, which RabbitMQ does not have by default'),
+  tls: option.flag('also measures each RabbitMQ of --rabbitmq with TLS between its nodes; needs openssl'),
   against: option.text('CHECKOUT', 'compares with another built version of Warren instead of RabbitMQ'),
   mirrored: option.flag('uses classic queues with ha-mode all instead of quorum queues; needs RabbitMQ 3'),
 });
@@ -63,16 +66,34 @@ const others = (options.rabbitmq?.split(',') ?? []).map((folder) => ({
   server: join(folder, 'lib/rabbitmq/sbin/rabbitmq-server'),
   variables: { ...variables, PATH: `${join(folder, 'bin')}:${process.env.PATH}` },
 }));
+if (options.tls) others.push(...others.map(withTls));
 if (against !== undefined) others.push({ checkout: against, title: against });
 const subjects = others.length === 0 ? brokers : [{}, ...others];
 const scenarios = cells.filter(({ key, size }) => options.only.includes(key) && (!options.large || size >= 100_000));
 // With few messages a second, V8 needs most of the first round to compile the code.
 await runSuite({ options, subjects, scenarios, start, run, isInterleaved: true });
 
-async function start({ kind = 'warren', checkout = root, ...fields }) {
+/** Returns a RabbitMQ whose nodes use the same version of TLS and the same cipher as those of Warren. */
+function withTls(subject) {
+  const folder = workshop.makeFolder('tls');
+  makeCertificate(folder, 'ecdsa');
+  const cipher = '#{cipher => aes_128_gcm, key_exchange => any, mac => aead, prf => sha256}';
+  const both = `{versions, ['tlsv1.3']}, {ciphers, [${cipher}]}, {verify, verify_none}`;
+  const files = `{certfile, "${folder}/certificate.pem"}, {keyfile, "${folder}/key.pem"}`;
+  writeFileSync(join(folder, 'options'), `[{server, [${files}, ${both}]}, {client, [${both}]}].\n`);
+  const flags = `${variables.RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS} -proto_dist inet_tls -ssl_dist_optfile ${folder}/options`;
+  return {
+    ...subject,
+    suffix: ' with TLS',
+    variables: { ...subject.variables, RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: flags },
+  };
+}
+
+async function start({ kind = 'warren', checkout = root, suffix = '', ...fields }) {
   WarrenNode.checkout = resolve(checkout);
   const cluster = Object.assign(new clusterKinds[kind](workshop, nodeCount), fields);
   await cluster.start();
+  cluster.title += suffix;
   if (options.mirrored) await cluster.setPolicy('all', '', '{"ha-mode":"all"}');
   return cluster;
 }
