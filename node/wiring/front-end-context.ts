@@ -21,7 +21,7 @@ export function contextOf(parts: ContextParts, watch: RoomWatch): FrontEndContex
   const { values } = parts.config;
   const { view } = parts.metadata;
   const timers = new ClientTimers(broker.clock);
-  const buffers = new BufferPool(timers, broker.budgets.transit);
+  const buffers = new BufferPool(broker.budgets.transit);
   broker.caches.keep(buffers, 0); // the pool has its own limits
   const handshakes = new Handshakes(HANDSHAKES_MAX, (max) => {
     log.warn(`${max} connections have not logged in yet: the oldest of them are closed for new ones`);

@@ -101,8 +101,6 @@ export class Message {
   /** Size of the complete body, including the tail. */
   readonly bodyBytes: number;
   isFramed: boolean;
-  /** Parts of the tail that belong to a pool. Only the connection that has read the message sets them; see `retain`. */
-  lentParts: readonly Buffer[];
   /** The publisher. A replicated log detects repetitions by (publisher id, sequence). Both are 0 if there is none. */
   publisherId: number;
   sequence: number;
@@ -151,7 +149,6 @@ export class Message {
     this.bodyTail = bodyTail;
     this.bodyBytes = bodyBytes;
     this.isFramed = isFramed;
-    this.lentParts = NO_PARTS;
     this.publisherId = 0;
     this.sequence = 0;
     this.isRepeated = false;
@@ -202,16 +199,6 @@ export class Message {
   /** The memory that limits and flow control count for this message. */
   get memoryBytes(): number {
     return MESSAGE_OVERHEAD_BYTES + this.bodyBytes + this.headBytes;
-  }
-
-  /**
-   * The rule of ownership: a connection may lend a large message parts from its pool. They are reused as soon as the
-   * first delivery is sent, if that needs no acknowledgement. Any other holder that may read the body later must call
-   * `retain` before that delivery: a log, a second queue, or a sender that may repeat the message. The parts then never
-   * go back to the pool, and are garbage-collected.
-   */
-  retain(): void {
-    this.lentParts = NO_PARTS;
   }
 
   /**

@@ -28,7 +28,6 @@ class BodyParts implements BodyFrames {
     this.type = type;
     this.bytes = message.bodyBytes;
     this.parts = new PartEntries(message);
-    message.retain(); // the frames refer to the body until the link has sent and forgotten them
   }
 
   /** Returns the next frame, or null after the last one. */

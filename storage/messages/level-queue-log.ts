@@ -195,7 +195,6 @@ export class LevelQueueLog implements QueueLog, CommitSource, TiedSource {
   }
 
   private account(item: QueuedMessage, chain: Chain): void {
-    item.message!.retain(); // the commit may follow the delivery
     const bytes = MESSAGE_OVERHEAD_BYTES + item.bodyBytes;
     this.pendingBytes += bytes;
     this.store.unwrittenBytes += bytes;

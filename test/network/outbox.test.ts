@@ -8,8 +8,6 @@ import {
   BufferPool,
   LARGE_BUFFER_BYTES,
   MEDIUM_BUFFER_BYTES,
-  PART_BUFFER_BYTES,
-  PARTS_KEPT_MS,
   SMALL_BUFFER_BYTES,
 } from '../../node/network/output/buffer-pool.ts';
 import {
@@ -22,9 +20,9 @@ import {
 } from '../../node/network/output/outbox.ts';
 import { POISON_BYTE } from '../../proto/base/bytes/poison.ts';
 import { CacheBudget } from '../../proto/base/collections/cache-budget.ts';
-import { FakeSocket, FakeTimers, FakeTurns } from '../amqp091/support/fakes.ts';
+import { FakeSocket, FakeTurns } from '../amqp091/support/fakes.ts';
 
-function outboxWith(pool = new BufferPool(new FakeTimers())) {
+function outboxWith(pool = new BufferPool()) {
   const turns = new FakeTurns();
   const socket = new FakeSocket();
   const said: string[] = [];
@@ -70,22 +68,10 @@ test('a buffer is used again only after its bytes were written', () => {
 });
 
 test('under the test runner, a returned buffer is poisoned, so that a late reader cannot see its old bytes', () => {
-  const pool = new BufferPool(new FakeTimers());
-  const part = pool.take(PART_BUFFER_BYTES).fill(1);
+  const pool = new BufferPool();
+  const part = pool.take(LARGE_BUFFER_BYTES).fill(1);
   pool.give(part);
-  assert.ok(part.equals(Buffer.alloc(PART_BUFFER_BYTES, POISON_BYTE)));
-});
-
-test('a borrowed buffer returns to the pool only after the output of its turn is written', () => {
-  const { turns, socket, pool, outbox } = outboxWith();
-  socket.isRead = false;
-  const part = pool.take(PART_BUFFER_BYTES);
-  outbox.appendContent(part, 0, part.length);
-  outbox.giveWhenSent([part]);
-  turns.endAll();
-  assert.notEqual(pool.take(PART_BUFFER_BYTES), part);
-  socket.drain();
-  assert.equal(pool.take(PART_BUFFER_BYTES), part);
+  assert.ok(part.equals(Buffer.alloc(LARGE_BUFFER_BYTES, POISON_BYTE)));
 });
 
 test('the owner of content learns once that it is written, and not before', () => {
@@ -102,27 +88,11 @@ test('the owner of content learns once that it is written, and not before', () =
   assert.equal(calls, 1);
 });
 
-test('the pool drops parts that were unused for a while', () => {
-  const timers = new FakeTimers();
-  const pool = new BufferPool(timers);
-  const parts = [1, 2, 3].map(() => pool.take(PART_BUFFER_BYTES));
-  for (const part of parts) pool.give(part);
-  let wanted = parts[2]!;
-  for (let second = 0; second < 3; second++) {
-    wanted = pool.take(PART_BUFFER_BYTES);
-    assert.ok(parts.includes(wanted));
-    pool.give(wanted);
-    timers.advance(PARTS_KEPT_MS);
-  }
-  assert.ok(pool.take(PART_BUFFER_BYTES) === wanted, 'one was wanted all the time');
-  assert.ok(!parts.includes(pool.take(PART_BUFFER_BYTES)), 'the other two were not');
-});
-
 test('the pool drops its free buffers whenever the caches are emptied', () => {
   const budget = new CacheBudget();
-  const pool = new BufferPool(new FakeTimers());
+  const pool = new BufferPool();
   budget.keep(pool, 0);
-  for (const bytes of [SMALL_BUFFER_BYTES, MEDIUM_BUFFER_BYTES, LARGE_BUFFER_BYTES, PART_BUFFER_BYTES]) {
+  for (const bytes of [SMALL_BUFFER_BYTES, MEDIUM_BUFFER_BYTES, LARGE_BUFFER_BYTES]) {
     const buffer = pool.take(bytes);
     pool.give(buffer);
     budget.clear();
@@ -180,7 +150,7 @@ test('deliveries pause once above the high-water mark, and resume at half of it'
 
 test('while other sockets have taken the room for output, a socket pauses early, and goes on when it has sent', () => {
   const transit = new Share(null, HIGH_WATER_BYTES);
-  const pool = new BufferPool(new FakeTimers(), transit);
+  const pool = new BufferPool(transit);
   const [stuck, { turns, outbox }] = [outboxWith(pool), outboxWith(pool)];
   const flows = (): boolean[] => {
     outbox.append(Buffer.alloc(CONTROL_HIGH_WATER_BYTES / SHORT_DIVISOR + 1));

@@ -116,7 +116,6 @@ export class LogPublishes implements LogPositions, DeferredTarget {
 
   append(item: QueuedMessage): void {
     if (this.hasDeferredTransient) this.endDeferring();
-    item.message!.retain(); // the log needs the body after the delivery
     item.storeState = StoreState.writing;
     this.awaitCommit(item);
     const { publisherId, sequence } = item.message!;

@@ -265,7 +265,6 @@ async function scanRunning(queue: LocalQueue, question: ScanQuestion): Promise<S
     }
     const message = item.message ?? storedCopy();
     if (!message) continue; // it has been settled meanwhile
-    message.retain();
     if (!(await matchesFilter(message, selection, inspector.groupKey))) continue;
     if (answer.skippedCount < skipCount) answer.skippedCount++;
     else {

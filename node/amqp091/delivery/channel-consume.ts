@@ -158,8 +158,6 @@ export class ChannelConsume implements ConsumerOwner, ReplyOwner, Slots {
     if (consumer.isAutoAck) {
       tag = this.unsettled.skip();
       counters.deliverNoAck++;
-      // Do not recycle the parts of a redelivered message: they may still be in the output of its previous consumer.
-      if (message.lentParts.length > 0 && !isRedelivered) host.outbox.giveWhenSent(message.lentParts);
     } else {
       tag = this.unsettled.add(consumer, epoch, position);
       consumer.unsettledCount++;

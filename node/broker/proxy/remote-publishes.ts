@@ -85,7 +85,6 @@ export class RemotePublishes {
   add(message: Message, sink: PublishSink, token: number, path: QueuePath | null, flags: number): boolean {
     if (this.span > this.slots.mask) this.grow();
     const sequence = this.nextSequence++;
-    message.retain(); // it may be sent again after its delivery
     this.slots.set(sequence, message, sink, token, message.isRepeated ? flags | SECOND : flags);
     this.bytes += message.memoryBytes;
     if ((flags & COUNTED) !== 0) this.share.add(message);

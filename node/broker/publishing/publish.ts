@@ -172,7 +172,6 @@ export class BrokerPublisher implements Publisher {
     counters.publishIn++;
     const lines = route.linesFor(message);
     if (lines === null) return this.publishByMessage(route, message, token, isMandatory, isRetained);
-    if (lines.length > 1) message.retain();
     counters.publishOut += lines.length;
     this.meters.onPublish(this.identity.vhost, message, lines.length);
     return lines.length === 0 ? this.unroutable(route, isRetained) : this.writer.write(lines, message, token);
@@ -279,7 +278,6 @@ export class BrokerPublisher implements Publisher {
     isMandatory: boolean,
     isRetained: boolean,
   ): PublishResult {
-    message.retain(); // reply consumers and the firehose may read it too
     const matches = this.walk(route, message);
     // A link publishes all messages as mandatory, but its publishers do not get them back.
     if (isMandatory && matches.purposes.size > 0 && matches.hasNoRoute && this.writer.kind !== 'link')

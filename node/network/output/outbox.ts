@@ -143,11 +143,6 @@ export class Outbox implements Flushable {
     this.wroteContent(length);
   }
 
-  /** Returns `buffers` to the pool after the output of this turn was sent. They must have no other user. */
-  giveWhenSent(buffers: readonly Buffer[]): void {
-    for (const buffer of buffers) this.pending.buffers.push(buffer);
-  }
-
   /** Calls `call` when the output up to the content that was just appended is sent, or discarded. */
   whenSent(call: () => void): void {
     this.pending.calls ??= [];

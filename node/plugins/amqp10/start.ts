@@ -9,10 +9,10 @@
  */
 import { Disposition, Flow, Transfer } from '../../../proto/amqp10/delivery-frames.ts';
 import { OutgoingMessage } from '../../../proto/amqp10/outgoing-message.ts';
+import { TAIL_PART_BYTES } from '../../../proto/entry/message.ts';
 import type { NodeParts } from '../../admin/node-parts.ts';
 import type { ClientSocket } from '../../network/client-socket.ts';
 import type { FrontEndContext } from '../../network/front-end-context.ts';
-import { PART_BUFFER_BYTES } from '../../network/output/buffer-pool.ts';
 import { topicExchangeOf } from '../mqtt/plugin.ts';
 import { Amqp10Connection } from './connection/connection.ts';
 import type { Amqp10Context } from './context.ts';
@@ -24,7 +24,7 @@ export function startAmqp10(parts: NodeParts, node: FrontEndContext) {
     node,
     settings: parts.config.read(amqp10Settings),
     // The payload of a transfer becomes one part of a body.
-    frameBytesMax: Math.min(node.settings.frameMax || PART_BUFFER_BYTES, PART_BUFFER_BYTES),
+    frameBytesMax: Math.min(node.settings.frameMax || TAIL_PART_BYTES, TAIL_PART_BYTES),
     transfer: new Transfer(),
     disposition: new Disposition(),
     flow: new Flow(),

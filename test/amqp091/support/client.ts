@@ -61,7 +61,7 @@ export function contextOf(broker: FrontEndContext['broker'], timers: Timers, tur
     broker,
     access: fakeAccess,
     timers,
-    buffers: new BufferPool(timers),
+    buffers: new BufferPool(),
     settings: defaultSettings,
     product: { name: 'Warren', version: '0.1.0', platform: 'test', clusterName: () => 'c', clusterId: () => 'id' },
     log: { info() {}, warning() {} },

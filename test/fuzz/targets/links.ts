@@ -13,7 +13,7 @@ import { REFUSED, type Target } from '../core/target.ts';
 import { AMQP_WORDS } from './samples.ts';
 
 const timers = { after: () => ({ cancel() {} }) };
-const buffers = new BufferPool(timers);
+const buffers = new BufferPool();
 const broker = {
   turn: { markDirty() {} },
   clock: { monotonicMs: () => 0 },

@@ -6,14 +6,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { generate } from 'mqtt-packet';
 import { MessageValidator } from '../../../node/broker/publishing/message-validator.ts';
-import { PART_BUFFER_BYTES } from '../../../node/network/output/buffer-pool.ts';
 import { expiryProperty, plainQosOf, publicationOf } from '../../../node/plugins/mqtt/mapping/from-message.ts';
 import { messageOf, messageOfPublish } from '../../../node/plugins/mqtt/mapping/to-message.ts';
 import { TopicMapping } from '../../../node/plugins/mqtt/mapping/topic-mapping.ts';
 import type { FieldTable } from '../../../proto/amqp091/field-table.ts';
 import { decodeProperties, encodeProperties, NO_PROPERTIES } from '../../../proto/amqp091/properties.ts';
 import { Address } from '../../../proto/entry/address.ts';
-import { Message, NO_PARTS } from '../../../proto/entry/message.ts';
+import { Message, NO_PARTS, TAIL_PART_BYTES } from '../../../proto/entry/message.ts';
 import { PacketParser } from '../../../proto/mqtt/packet-parser.ts';
 import { PACKET_BYTES_MAX, type PublishView } from '../../../proto/mqtt/packets.ts';
 import { decodeWillProperties, type MqttProperties } from '../../../proto/mqtt/properties.ts';
@@ -80,7 +79,7 @@ test('every routing key gives a valid topic', () => {
 
 test('plain messages keep QoS and payload, stay in their chunk if they can, and do not overwrite each other', () => {
   const random = new Random(1);
-  const sent = [0, 5, 2 * PART_BUFFER_BYTES + 1].flatMap((size) =>
+  const sent = [0, 5, 2 * TAIL_PART_BYTES + 1].flatMap((size) =>
     ([0, 1, 2] as const).map((qos) => ({ qos, payload: random.bytes(size) })),
   );
   const chunk = Buffer.concat(
@@ -101,7 +100,7 @@ test('plain messages keep QoS and payload, stay in their chunk if they can, and 
   );
   assert.deepEqual(
     messages[6]?.bodyTail.map(({ length }) => length),
-    [PART_BUFFER_BYTES, PART_BUFFER_BYTES, 1],
+    [TAIL_PART_BYTES, TAIL_PART_BYTES, 1],
   );
 });
 

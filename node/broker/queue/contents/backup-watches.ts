@@ -82,7 +82,6 @@ export class BackupWatch {
       this.close();
       return;
     }
-    message.retain(); // it goes on to another queue
     message.own();
     this.items.push(new QueuedMessage(epoch, position, message, lane, true, bodyBytes, 0, 0));
     this.count(message.memoryBytes);

@@ -133,7 +133,6 @@ export class Deduplication implements LogBarrier, DeadlineItem {
   private wait(message: Message, sink: PublishSink, token: number): void {
     const { publisherId, sequence, isRepeated } = message;
     const dueMs = this.context.clock.monotonicMs() + ACK_LAG_MS;
-    message.retain();
     message.own();
     this.waiting.push({ message, marks: { publisherId, sequence, isRepeated }, sink, token, dueMs, followers: null });
     this.waitingBytes += message.memoryBytes;

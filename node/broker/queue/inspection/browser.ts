@@ -159,7 +159,6 @@ export class Browser {
         position = item.position;
         break;
       }
-      message.retain(); // the caller may read the body after its delivery
       bytes += message.memoryBytes;
       messages.push({ item, message, isRedelivered: item.isRedelivered });
     }

@@ -80,7 +80,6 @@ function read(
 
 function copyOf(item: QueuedMessage): QueuedMessage {
   const { epoch, position, message, lane, bodyBytes, arrivedAtMs, expiresAtMs } = item;
-  message!.retain(); // it is written later
   const copy = new QueuedMessage(epoch, position, message, lane, false, bodyBytes, arrivedAtMs, expiresAtMs);
   copy.deliveryCount = item.deliveryCount;
   copy.failedCount = item.failedCount;

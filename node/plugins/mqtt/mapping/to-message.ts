@@ -12,12 +12,11 @@ import { EXPIRATION_MS_MAX } from '../../../../proto/amqp091/property-scan.ts';
 import { copyBytes } from '../../../../proto/base/bytes/copy-bytes.ts';
 import type { Address } from '../../../../proto/entry/address.ts';
 import { bodyTailOf, contentBytesOf } from '../../../../proto/entry/body-layout.ts';
-import { type Message, plainMessage } from '../../../../proto/entry/message.ts';
+import { type Message, plainMessage, TAIL_PART_BYTES } from '../../../../proto/entry/message.ts';
 import { MqttError, ReasonCode } from '../../../../proto/mqtt/errors.ts';
 import type { PublishView, Will } from '../../../../proto/mqtt/packets.ts';
 import { encodeMqttProperties, type MqttProperties, NO_MQTT_PROPERTIES } from '../../../../proto/mqtt/properties.ts';
 import { REPLY_NAME } from '../../../broker/front-end/reply-to.ts';
-import { PART_BUFFER_BYTES } from '../../../network/output/buffer-pool.ts';
 import { Header, isMappingHeader, PLAIN_PROPERTIES, QOS_2_HEADER } from './headers.ts';
 import { KEY_BYTES_MAX, TopicMapping } from './topic-mapping.ts';
 
@@ -53,7 +52,7 @@ export function messageOfPublish(
   const isPersistent = view.qos > 0;
   const expirationMs = expirationOf(view.properties);
   const at = start - properties.length;
-  if (at < view.topicStart - BYTES_BEFORE_TOPIC_MIN || end - at > PART_BUFFER_BYTES) {
+  if (at < view.topicStart - BYTES_BEFORE_TOPIC_MIN || end - at > TAIL_PART_BYTES) {
     return assemble(address, isPersistent, expirationMs, properties, bytes, start, end);
   }
   copyBytes(bytes, at, properties, 0, properties.length);

@@ -7,8 +7,7 @@
  * record is the body of a message without properties, so the queue never expires it by itself.
  */
 import { Address } from '../../../../proto/entry/address.ts';
-import { type Message, NO_PARTS, partsOf, plainMessage } from '../../../../proto/entry/message.ts';
-import { PART_BUFFER_BYTES } from '../../../network/output/buffer-pool.ts';
+import { type Message, NO_PARTS, partsOf, plainMessage, TAIL_PART_BYTES } from '../../../../proto/entry/message.ts';
 
 const PERSISTENT_AT = 8;
 const FIELDS_AT = 9;
@@ -90,7 +89,7 @@ function messageIn(
   propertiesStart: number,
   bodyStart: number,
 ): Message {
-  const bodyEnd = Math.min(bytes.length, bodyStart + PART_BUFFER_BYTES);
+  const bodyEnd = Math.min(bytes.length, bodyStart + TAIL_PART_BYTES);
   const tail = bodyEnd === bytes.length ? NO_PARTS : partsOf(bytes.subarray(bodyEnd));
   return plainMessage(address, isPersistent, expirationMs, bytes, propertiesStart, bodyStart, bodyEnd, tail);
 }
