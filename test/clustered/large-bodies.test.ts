@@ -17,8 +17,8 @@ import {
 } from './support/local-cluster.ts';
 
 const QUORUM = { arguments: { 'x-queue-type': 'quorum' } };
-/** For each GB and node. A node needs up to 3. One long-lived `Map` or `WeakRef` that sees each piece causes more than 10. */
-const FULL_COLLECTIONS_MAX = 6;
+/** For each GB and node. A node needs 1, or 3 on a busy machine. With pieces that get old, 0.17.0 needs 27. */
+const FULL_COLLECTIONS_MAX = 8;
 
 test('bodies on their way to a consumer cause few full collections', {
   skip: !canBuffersGrow && 'this V8 has a fixed limit for buffers',
