@@ -13,6 +13,7 @@
  *
  * Source: rules leader-holes, forget-publishers, delivery-bound, vacate-first, lone-note and pair-bound.
  */
+import { NO_ITEMS } from '../../proto/base/collections/short-lists.ts';
 import { OperationKind } from '../../proto/entry/operation.ts';
 import type { JoinFrame } from '../../proto/peer/replication-frames.ts';
 import { Bound, BoundFlag, UNKNOWN_BOUND } from './bound.ts';
@@ -51,14 +52,15 @@ export class Inheritance {
     this.log = log;
     this.syncTarget = replica.last;
     this.untilMs = nowMs + JOIN_MS_MAX;
-    this.unheard = role.replicas.filter(({ nodeId }) => nodeId !== role.leader && role.inSync.includes(nodeId));
+    const members = role.replicas.filter(({ nodeId }) => nodeId !== role.leader && role.inSync.includes(nodeId));
     const bound = Bound.of(replica.publishers);
     const isLatest =
       Bound.positionIn(replica.publishers) === replica.last && replica.history.lastEpoch === role.epoch - 1;
     this.isPairHandedOver = isLatest && bound?.has(BoundFlag.last) === true;
     if (bound !== null && isBehind(replica, role)) this.state = 'stale';
     else if (bound?.has(BoundFlag.pair) !== true || this.isPairHandedOver) this.state = 'trusted';
-    else this.state = this.unheard.length > 0 ? 'unchecked' : 'stale';
+    else this.state = members.length > 0 ? 'unchecked' : 'stale';
+    this.unheard = this.state === 'unchecked' ? members : NO_ITEMS;
   }
 
   /** Appends the first operations of the epoch. */

@@ -25,13 +25,14 @@ import {
   type PublisherRow,
 } from '../../proto/entry/operation.ts';
 import { REST_POSITION_MIN, RETURN_ROW_LENGTH, returnRowAt } from '../../proto/entry/return-row.ts';
-import type {
-  DropRequest,
-  ReplicaEntry,
-  ReplicaLog,
-  ReplicaLogListener,
-  ReplicaStore,
-  StoredEntry,
+import {
+  type DropRequest,
+  NOTHING_RECOVERED,
+  type ReplicaEntry,
+  type ReplicaLog,
+  type ReplicaLogListener,
+  type ReplicaStore,
+  type StoredEntry,
 } from '../../storage/replicas/replica-store.ts';
 import { EpochHistory } from './epoch-history.ts';
 import { LiveDiff } from './live-diff.ts';
@@ -93,8 +94,7 @@ export class Replica implements ReplicaLogListener {
   /** Position up to which every persistent operation is synced here (rule stored-position). */
   stored = UNKNOWN;
   owner: ReplicaOwner | null = null;
-  /** Begins a repair and returns true, if that is possible. */
-  onDamaged: (text: string) => boolean = () => false;
+  repairer: Pick<ReplicaLogListener, 'onDamaged'> | null = null;
   /** How often damaged records were deleted. */
   repairCount = 0;
   /** True while the store reads, possibly for a former role. */
@@ -123,7 +123,7 @@ export class Replica implements ReplicaLogListener {
     this.tail = new Tail(watermark + 1);
     for (const operation of operations) this.recover(operation);
     invariant(this.tail.at(last + 1) === null && watermark + operations.length === last, 'a log has no gap');
-    operations.length = 0; // the log would keep their messages for as long as the node runs
+    this.log.recovered = NOTHING_RECOVERED;
   }
 
   private recover(operation: Operation): void {
@@ -135,6 +135,11 @@ export class Replica implements ReplicaLogListener {
   private keepPending(operation: Operation): void {
     const { kind } = operation;
     if (isRemoval(kind) || kind === OperationKind.requeue || kind === OperationKind.rest) this.pending.push(operation);
+  }
+
+  /** Begins a repair and returns true, if that is possible. */
+  onDamaged(text: string): boolean {
+    return this.repairer?.onDamaged(text) ?? false;
   }
 
   get isSyncOpen(): boolean {

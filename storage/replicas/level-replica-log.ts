@@ -10,7 +10,6 @@
  * next synced commit therefore writes their changed rows again.
  */
 
-import { ownBytes } from '../../proto/base/bytes/copy-bytes.ts';
 import { PositionSet } from '../../proto/base/collections/position-set.ts';
 import { shortList } from '../../proto/base/collections/short-lists.ts';
 import { invariant } from '../../proto/base/invariant.ts';
@@ -72,14 +71,12 @@ type CommitState = 'idle' | 'blocked' | 'beginning' | 'silent' | 'answering';
 
 export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog, TiedSource {
   readonly queueId: number;
-  readonly recovered: RecoveredReplica;
+  recovered: RecoveredReplica;
   isCommitDirty = false;
   tie: Tie | null = null;
   private readonly store: LogStore;
   private readonly listener: ReplicaLogListener;
   readonly chains = shortList<ReplicaChain>();
-  private readonly headKey: Buffer;
-  private readonly stateKey: Buffer;
   private last: number;
   private watermark: number;
   private history: EpochStart[];
@@ -89,7 +86,8 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog, TiedS
   private readonly wanted: RangePages;
   private readonly tables: ReplicaTables;
   private readonly upkeep: ReplicaUpkeep;
-  private readonly reads: ReplicaReadQueue;
+  /** Null until the first read. */
+  private reads: ReplicaReadQueue | null = null;
   private due: Due = Due.write;
   /** Number of changes that wait for the next commit without causing one. */
   private unwrittenWatermarks = 0;
@@ -124,8 +122,6 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog, TiedS
     this.listener = listener;
     this.recovered = recovered;
     this.chains.push(...start.chains);
-    this.headKey = ownBytes(persistentHead(Prefix.replica, queueId));
-    this.stateKey = ownBytes(queueKey(queueId));
     this.last = this.lastPublish = recovered.last;
     this.watermark = recovered.watermark;
     this.history = [...recovered.history];
@@ -133,10 +129,8 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog, TiedS
     this.lossy = start.lossy;
     this.wanted = start.wanted;
     this.tables = new ReplicaTables(store, queueId, start);
-    this.reads = new ReplicaReadQueue(store, queueId, this.chains, this.tables, listener);
     this.isOnDisk = start.isOnDisk;
-    const onChanged = (isSyncDue: boolean): void => this.changed(isSyncDue ? Due.sync : Due.write);
-    this.upkeep = new ReplicaUpkeep(store, queueId, this.chains, onChanged, listener);
+    this.upkeep = new ReplicaUpkeep(store, queueId, this.chains, this, listener);
     const hadStaleRows = this.tables.returns?.drop(0, POSITION_MAX, (position) => this.isLive(position)) === true;
     if (hadStaleRows) this.need(Due.sync);
     this.changed(start.isAdopted ? Due.syncAndState : Due.write); // causes the first call of `onStored`
@@ -166,6 +160,10 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog, TiedS
 
   private get isRemoved(): boolean {
     return this.life !== 'open';
+  }
+
+  onUpkeep(isSyncDue: boolean): void {
+    this.changed(isSyncDue ? Due.sync : Due.write);
   }
 
   private need(due: Due): void {
@@ -472,7 +470,8 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog, TiedS
     const { last, watermark, history } = this;
     const adoptedLast = this.chains.reduce(higherAdopted, -1);
     const syncPosition = this.syncPosition ?? -1;
-    putHead(batch, this.headKey, { last, watermark, syncPosition, adoptedLast, history, rows: this.tables.headRows });
+    const key = persistentHead(Prefix.replica, this.queueId);
+    putHead(batch, key, { last, watermark, syncPosition, adoptedLast, history, rows: this.tables.headRows });
   }
 
   /** Marks the log as removed. This is synced, because a start must not mistake the remaining rows for a log. */
@@ -498,7 +497,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog, TiedS
       if (chain.isPersistent && chain.isChanged) isStateDue = true;
       chain.isChanged = false;
     }
-    if (isStateDue) writeState(batch, this.stateKey, this.last, this.history, this.chains);
+    if (isStateDue) writeState(batch, queueKey(this.queueId), this.last, this.history, this.chains);
   }
 
   onCommitted(): void {
@@ -516,7 +515,7 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog, TiedS
     if (isWritten && ended === 'answering') this.listener.onStored(this.runningStored);
     this.tellWritten();
     this.upkeep.damagedKeys?.compact();
-    this.reads.resume(this.writtenChanges);
+    this.reads?.resume(this.writtenChanges);
     this.upkeep.next();
   }
 
@@ -527,17 +526,19 @@ export class LevelReplicaLog implements ReplicaLog, CommitSource, LazyLog, TiedS
   }
 
   read(first: number, last: number, bytesMax: number, lane: number | null): void {
+    if (this.isRemoved) return;
     const version = versionOf(this.chains);
+    this.reads ??= new ReplicaReadQueue(this.store, this.queueId, this.chains, this.tables, this.listener);
     this.reads.add({ first, last, bytesMax, lane, logLast: this.last, version, change: this.changes });
     if (this.changes > this.writtenChanges) this.store.database.markDirty(this);
-    else this.store.defer({ step: () => this.reads.resume(this.writtenChanges) });
+    else this.store.defer({ step: () => this.reads?.resume(this.writtenChanges) });
   }
 
   remove(): void {
     if (this.isRemoved) return;
     this.life = 'removed';
     this.upkeep.stop();
-    this.reads.stop();
+    this.reads?.stop();
     for (const chain of this.chains) {
       chain.forgetAll();
       chain.dead.isEnded = true;

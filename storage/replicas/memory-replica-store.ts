@@ -91,7 +91,7 @@ interface WaitingRead {
 }
 
 class MemoryReplicaLog implements ReplicaLog {
-  readonly recovered: RecoveredReplica;
+  recovered: RecoveredReplica;
   private readonly store: MemoryReplicaStore;
   private readonly listener: ReplicaLogListener;
   /** One for each lane that has ever had a message. */

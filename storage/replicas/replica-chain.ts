@@ -16,7 +16,7 @@
 import { indexOfPosition } from '../../proto/base/collections/binary-search.ts';
 import { PositionSet } from '../../proto/base/collections/position-set.ts';
 import type { RangeCursor } from '../../proto/base/collections/range-passes.ts';
-import { pushed } from '../../proto/base/collections/short-lists.ts';
+import { NO_ITEMS, pushed } from '../../proto/base/collections/short-lists.ts';
 import { invariant } from '../../proto/base/invariant.ts';
 import { RecordReader } from '../../proto/entry/entry-codec.ts';
 import type { KeyValue, WriteBatch } from '../database/key-value.ts';
@@ -67,7 +67,7 @@ export class ReplicaChain {
   /** The latest records. Their settled messages are not in `uncollected`. */
   private readonly recent: RecentRecords;
   /** Records without live messages. The next commit deletes them. */
-  private deadRecords: number[] = [];
+  private deadRecords: readonly number[] = NO_ITEMS;
   /** The approximate number of settled messages that were not collected yet. */
   uncollectedCount = 0;
   /** The positions that were settled but still counted at the last `watchSurplus`. Null before its first call. */
@@ -80,9 +80,9 @@ export class ReplicaChain {
   cutAt = Infinity;
   /**
    * Positions above the truncation whose messages were already settled and collected. Their sizes must not be
-   * subtracted again.
+   * subtracted again. Null without a truncation.
    */
-  private gone = new PositionSet();
+  private gone: PositionSet | null = null;
   private pending: ChainEntry[] = [];
   private inserts: ChainEntry[] = [];
   private insertedLast = -1;
@@ -357,6 +357,7 @@ export class ReplicaChain {
     const waiting = this.uncollected.within(last + 1, POSITION_MAX);
     for (let i = 0; i < waiting.rangeCount; i++) before.remove(waiting.first(i), waiting.last(i));
     const goneUntil = Math.min(this.cutAt, POSITION_MAX);
+    this.gone ??= new PositionSet();
     for (let i = 0; i < before.rangeCount; i++) this.gone.add(before.first(i), Math.min(before.last(i), goneUntil));
     this.settled.remove(last + 1, POSITION_MAX);
     this.uncollected.remove(last + 1, POSITION_MAX);
@@ -378,7 +379,7 @@ export class ReplicaChain {
 
   /** Whether `bodyBytes` includes the entry that a record on disk has at this position. Needs `forgetAll` first. */
   countsStored(position: number): boolean {
-    if (position > this.cutAt) return !this.gone.has(position);
+    if (position > this.cutAt) return this.gone?.has(position) !== true;
     return this.uncollected.has(position) || (this.isLive(position) && !this.isUnwritten(position));
   }
 
@@ -432,7 +433,7 @@ export class ReplicaChain {
   writeInto(batch: WriteBatch): void {
     const { deadRecords, pending } = this;
     for (let i = 0; i < deadRecords.length; i++) this.deleteRecord(batch, deadRecords[i]!);
-    if (deadRecords.length > 0) this.deadRecords = [];
+    if (deadRecords.length > 0) this.deadRecords = NO_ITEMS;
     if (this.windows.length > 0) this.applyWindows(batch);
     invariant(this.inserts.length === 0, 'every message that is inserted has its place');
     if (this.collecting !== null) this.endCollecting(this.collecting);
@@ -440,7 +441,7 @@ export class ReplicaChain {
     this.insertedLast = -1;
     this.windowsCutAt = Infinity;
     this.cutAt = Infinity;
-    this.gone.clear();
+    this.gone = null;
     if (pending.length > 0) this.writePending(batch, pending);
     // The settled messages of a forgotten record are collected, which rewrites it.
     while (this.recent.isOverBudget || isHalfDead(this.recent.deadBytes, this)) this.forget(this.recent.shift()!);
@@ -507,7 +508,7 @@ export class ReplicaChain {
       const { position, bodyBytes } = reader;
       if (first < 0) first = position;
       if (position > this.cutAt) {
-        if (!this.gone.has(position)) this.leaves(bodyBytes);
+        if (this.gone?.has(position) !== true) this.leaves(bodyBytes);
       } else if (this.settled.has(position) || replaced.has(position)) {
         if (!this.uncollected.has(position)) continue;
         this.leaves(bodyBytes);

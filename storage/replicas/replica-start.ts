@@ -2,7 +2,6 @@
  * Builds the state with which the log of a replica opens: an empty one, or the one that its rows on disk describe. Only
  * the messages above the watermark are read.
  */
-import { PositionSet } from '../../proto/base/collections/position-set.ts';
 import { RecordReader } from '../../proto/entry/entry-codec.ts';
 import { Operation, type PublisherRow } from '../../proto/entry/operation.ts';
 import { isSealed } from '../database/checksum.ts';
@@ -16,7 +15,7 @@ import { HeadRows } from './head-rows.ts';
 import type { ReplicaChain } from './replica-chain.ts';
 import { epochOf, RangeKind, type ReplicaRows, readNumbers, readOperationRow, readPages } from './replica-rows.ts';
 import { restoredChain } from './replica-state.ts';
-import type { RecoveredReplica } from './replica-store.ts';
+import { NOTHING_RECOVERED, type RecoveredReplica } from './replica-store.ts';
 
 /** The state of a replica at a start, as objects. */
 export interface ReplicaStart {
@@ -32,21 +31,10 @@ export interface ReplicaStart {
   readonly isAdopted: boolean;
 }
 
-const NONE: readonly never[] = [];
-
 export function emptyStart(): ReplicaStart {
-  const recovered = {
-    last: -1,
-    history: NONE,
-    watermark: -1,
-    operations: [],
-    publishers: NONE,
-    holes: new PositionSet(),
-    sync: null,
-  };
   const [lossy, wanted] = [new RangePages(), new RangePages()];
   const tables = { lossy, wanted, operations: [], headRows: new HeadRows() };
-  return { recovered, chains: [], ...tables, isOnDisk: false, isAdopted: false };
+  return { recovered: NOTHING_RECOVERED, chains: [], ...tables, isOnDisk: false, isAdopted: false };
 }
 
 export async function startOf(

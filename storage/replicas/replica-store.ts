@@ -12,7 +12,7 @@
  * transient-holes.
  */
 
-import type { PositionSet } from '../../proto/base/collections/position-set.ts';
+import { PositionSet } from '../../proto/base/collections/position-set.ts';
 import type { EpochStart, Operation, PublisherRow } from '../../proto/entry/operation.ts';
 import type { QueuedMessage } from '../../proto/entry/queued-message.ts';
 import type { ReturnPages, ReturnRow } from '../../proto/entry/return-row.ts';
@@ -63,8 +63,8 @@ export interface RecoveredReplica {
   readonly history: readonly EpochStart[];
   /** Settles were applied up to this position. */
   readonly watermark: number;
-  /** All operations from watermark + 1 to last. Lost transient messages are `absent`. The reader empties the list. */
-  readonly operations: Operation[];
+  /** All operations from watermark + 1 to last. Lost transient messages are `absent`. */
+  readonly operations: readonly Operation[];
   /** The publishers at the watermark. */
   readonly publishers: readonly PublisherRow[];
   /**
@@ -74,6 +74,17 @@ export interface RecoveredReplica {
   readonly holes: PositionSet;
   readonly sync: SyncMark | null;
 }
+
+/** The state of an empty log. */
+export const NOTHING_RECOVERED: RecoveredReplica = {
+  last: -1,
+  history: [],
+  watermark: -1,
+  operations: [],
+  publishers: [],
+  holes: new PositionSet(),
+  sync: null,
+};
 
 /**
  * The changes of a diff sync, which are made in one batch (rule sync-batch). Truncate the log to the sync's `last`
@@ -135,7 +146,8 @@ export interface DropRequest {
 }
 
 export interface ReplicaLog {
-  readonly recovered: RecoveredReplica;
+  /** Its reader replaces it by `NOTHING_RECOVERED`, so that the log does not keep it for as long as the node runs. */
+  recovered: RecoveredReplica;
   /**
    * True while the log may contain large messages that were adopted from an ordinary log. Their bodies are stored
    * outside the log, so followers can't receive them. The leader refuses joins until these messages are gone.

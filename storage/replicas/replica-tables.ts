@@ -6,6 +6,7 @@
  * synced commit writes the same operations, publishers and pages again.
  */
 import { LazyMap, LazySet } from '../../proto/base/collections/lazy-map.ts';
+import { NO_ITEMS, pushed } from '../../proto/base/collections/short-lists.ts';
 import { KEYED_ID_MIN } from '../../proto/entry/message.ts';
 import type { Operation, PublisherRow } from '../../proto/entry/operation.ts';
 import type { WriteBatch } from '../database/key-value.ts';
@@ -34,11 +35,11 @@ export class ReplicaTables {
   /** Publishers that were written without a sync. */
   private readonly unsyncedRows = new LazyMap<number, PublisherRow | null>();
   /** Positions of the operations that have a row, written or not, in rising order. */
-  private operationsAt: number[];
-  private goneOperations: number[] = [];
-  private newOperations: Operation[] = [];
+  private operationsAt: readonly number[];
+  private goneOperations: readonly number[] = NO_ITEMS;
+  private newOperations: readonly Operation[] = NO_ITEMS;
   /** Operations that were written without a sync. */
-  private unsynced: Operation[] = [];
+  private unsynced: readonly Operation[] = NO_ITEMS;
 
   constructor(store: TableStore, queueId: number, start: ReplicaStart) {
     this.store = store;
@@ -46,15 +47,15 @@ export class ReplicaTables {
     this.lossy = start.lossy;
     this.wanted = start.wanted;
     this.returns = store.findReturns(queueId);
-    this.operationsAt = [...start.operations];
+    this.operationsAt = start.operations.length === 0 ? NO_ITEMS : [...start.operations];
     this.headRows = start.headRows;
     for (const { publisherId } of start.recovered.publishers) this.publisherIds.add(publisherId);
   }
 
   addOperation(operation: Operation): void {
     if (this.headRows.addOperation(operation)) return;
-    this.operationsAt.push(operation.position);
-    this.newOperations.push(operation);
+    this.operationsAt = pushed(this.operationsAt, operation.position);
+    this.newOperations = pushed(this.newOperations, operation);
   }
 
   putRow(row: PublisherRow): void {
@@ -78,7 +79,7 @@ export class ReplicaTables {
     if (this.operationsAt.every(isKept)) return;
     // The new operations are the last ones, and have no row to delete.
     const written = this.operationsAt.slice(0, this.operationsAt.length - this.newOperations.length);
-    for (const position of written) if (!isKept(position)) this.goneOperations.push(position);
+    for (const position of written) if (!isKept(position)) this.goneOperations = pushed(this.goneOperations, position);
     this.operationsAt = this.operationsAt.filter(isKept);
     this.newOperations = this.newOperations.filter(({ position }) => isKept(position));
     this.unsynced = this.unsynced.filter(({ position }) => isKept(position));
@@ -115,11 +116,11 @@ export class ReplicaTables {
   private writeOperations(batch: WriteBatch, isSync: boolean): void {
     if (this.goneOperations.length + this.unsynced.length + this.newOperations.length === 0) return;
     for (const position of this.goneOperations) batch.delete(rowKey(Prefix.operations, this.queueId, position));
-    this.goneOperations = [];
+    this.goneOperations = NO_ITEMS;
     if (isSync) for (const operation of this.unsynced) putOperation(batch, this.queueId, operation);
     for (const operation of this.newOperations) putOperation(batch, this.queueId, operation);
-    this.unsynced = isSync ? [] : this.unsynced.concat(this.newOperations);
-    this.newOperations = [];
+    this.unsynced = isSync ? NO_ITEMS : this.unsynced.concat(this.newOperations);
+    this.newOperations = NO_ITEMS;
   }
 
   writeRows(batch: WriteBatch, isSync: boolean): void {

@@ -3,8 +3,10 @@
  * passes settled ranges to the sweeper, surveys adopted records, and looks for damaged ones. Only one read runs at a
  * time, and a commit follows each read.
  */
+
 import { LazySet } from '../../proto/base/collections/lazy-map.ts';
 import { PositionSet } from '../../proto/base/collections/position-set.ts';
+import { NO_ITEMS, pushed } from '../../proto/base/collections/short-lists.ts';
 import type { LogStore } from '../messages/log-store.ts';
 import type { PositionRange } from '../messages/queue-record.ts';
 import type { ReplicaChain } from './replica-chain.ts';
@@ -19,15 +21,19 @@ const COLLECT_BYTES_MIN = 4 * 1024 * 1024;
 /** If there are at least this many and no live messages, their records are deleted without being read. */
 const SWEEP_COUNT_MIN = 4096;
 
+interface UpkeptLog {
+  /** Called when there is something for the next commit. */
+  onUpkeep(isSyncDue: boolean): void;
+}
+
 export class ReplicaUpkeep {
   private readonly store: LogStore;
   private readonly queueId: number;
   private readonly chains: readonly ReplicaChain[];
-  /** Called when there is something for the next commit. */
-  private readonly changed: (isSyncDue: boolean) => void;
+  private readonly log: UpkeptLog;
   private readonly sweeping = new LazySet<PositionRange>();
   /** Callbacks that wait for an exact size of the bodies. */
-  private counting: (() => void)[] = [];
+  private counting: readonly (() => void)[] = NO_ITEMS;
   isReading = false;
   /** Whether the next commit waits for the current read. */
   isBlocking = false;
@@ -43,14 +49,14 @@ export class ReplicaUpkeep {
     store: LogStore,
     queueId: number,
     chains: readonly ReplicaChain[],
-    changed: (isSyncDue: boolean) => void,
+    log: UpkeptLog,
     listener: Pick<ReplicaLogListener, 'onDamaged'>,
   ) {
     this.listener = listener;
     this.store = store;
     this.queueId = queueId;
     this.chains = chains;
-    this.changed = changed;
+    this.log = log;
     for (const chain of chains) if (!chain.isSurveyed) this.survey(chain);
   }
 
@@ -60,7 +66,7 @@ export class ReplicaUpkeep {
   }
 
   private hasChanged(isSyncDue: boolean): void {
-    if (!this.isStopped) this.changed(isSyncDue);
+    if (!this.isStopped) this.log.onUpkeep(isSyncDue);
   }
 
   stop(): void {
@@ -68,8 +74,8 @@ export class ReplicaUpkeep {
   }
 
   whenCounted(done: () => void): void {
-    this.counting.push(done);
-    this.changed(false);
+    this.counting = pushed(this.counting, done);
+    this.log.onUpkeep(false);
   }
 
   /** Whether the next commit must write into a range that is being deleted. */
@@ -96,7 +102,7 @@ export class ReplicaUpkeep {
     }
     if (blocking === undefined && chain.isDead && chain.uncollectedCount >= SWEEP_COUNT_MIN) {
       chain.sweepAll();
-      this.changed(true);
+      this.log.onUpkeep(true);
       return;
     }
     this.isReading = true;
@@ -126,7 +132,7 @@ export class ReplicaUpkeep {
 
   dropDamaged(request: DropRequest): void {
     this.dropRequest = request;
-    this.changed(false);
+    this.log.onUpkeep(false);
   }
 
   /** Reads all records, while commits contain nothing of this log. */
@@ -169,7 +175,7 @@ export class ReplicaUpkeep {
   private tellCounted(): void {
     if (this.counting.length === 0 || !(this.isHalted || this.chains.every((chain) => chain.isCounted))) return;
     const { counting } = this;
-    this.counting = [];
+    this.counting = NO_ITEMS;
     for (const done of counting) done();
   }
 

@@ -43,7 +43,7 @@ export interface LogHost extends Pick<WriterHost, 'files' | 'report'> {
 }
 
 export class SegmentLog implements StreamLog {
-  readonly recovered: RecoveredReplica;
+  recovered: RecoveredReplica;
   readonly hasOwnParts = false;
   readonly hasKnownLanes = true;
   private readonly host: LogHost;

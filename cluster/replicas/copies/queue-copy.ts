@@ -14,7 +14,7 @@ import { queueText } from '../../../proto/base/text/resource-text.ts';
 import { type JoinFrame, type ReplicationFrame, ReplicationKind } from '../../../proto/peer/replication-frames.ts';
 import type { QueueDefinition } from '../../metadata/definitions.ts';
 import { choiceOf, type ReplicatedDefinition } from '../../metadata/election.ts';
-import { type FetchMode, FollowerLog } from '../../replication/follower-log.ts';
+import { type FetchMode, FollowerLog, type FollowerOutput } from '../../replication/follower-log.ts';
 import type { InSyncChange } from '../../replication/in-sync-set.ts';
 import { LeaderLog } from '../../replication/leader-log.ts';
 import type { LeaderNode, LeaderOutput } from '../../replication/leader-output.ts';
@@ -91,7 +91,11 @@ export class QueueCopy implements LeaderOutput {
     this.queue = queue;
     this.assignment = assignment;
     this.changedAt = changedAt;
-    replica.onDamaged = (text) => host.damaged.add(this, text);
+    replica.repairer = this;
+  }
+
+  onDamaged(text: string): boolean {
+    return this.host.damaged.add(this, text);
   }
 
   get name(): string {
@@ -179,16 +183,8 @@ export class QueueCopy implements LeaderOutput {
     const role = host.roleOf(this);
     const isUncompared = role.uncompared.includes(host.nodeId);
     const identity = { incarnation: host.incarnation, assignment, isUncompared };
-    this.follower = new FollowerLog(this.replica, role, identity, host.fetchModeOf(this.queue), {
-      send: (frame) => host.links.send(this.queue.leader, frame),
-      onRefused: (reason, isMalformed) => {
-        if (isMalformed) host.warnOfFrame(this, this.queue.leader, reason);
-        host.wantJoin(this, true);
-      },
-      onLoss: (entryCount) => host.warn(lossText(this.queue, entryCount)),
-      onDispute: () => host.disputes.add(this),
-      wake: () => host.scheduler.wake(this),
-    });
+    const output = new FollowerEvents(host, this);
+    this.follower = new FollowerLog(this.replica, role, identity, host.fetchModeOf(this.queue), output);
     host.damaged.onFollowing(this);
     host.wantJoin(this, false);
     if (this.queue.type !== 'stream') return;
@@ -488,6 +484,39 @@ export class QueueCopy implements LeaderOutput {
     if (this.flushState !== 'idle') return;
     this.flushState = 'requested';
     this.host.scheduler.wake(this);
+  }
+}
+
+/** Passes the output of a follower to its node. Closures would take ten times the memory. */
+class FollowerEvents implements FollowerOutput {
+  private readonly host: CopyHost;
+  private readonly copy: QueueCopy;
+
+  constructor(host: CopyHost, copy: QueueCopy) {
+    this.host = host;
+    this.copy = copy;
+  }
+
+  send(frame: Buffer): void {
+    this.host.links.send(this.copy.queue.leader, frame);
+  }
+
+  onRefused(reason: string, isMalformed: boolean): void {
+    const { host, copy } = this;
+    if (isMalformed) host.warnOfFrame(copy, copy.queue.leader, reason);
+    host.wantJoin(copy, true);
+  }
+
+  onLoss(entryCount: number): void {
+    this.host.warn(lossText(this.copy.queue, entryCount));
+  }
+
+  onDispute(): void {
+    this.host.disputes.add(this.copy);
+  }
+
+  wake(): void {
+    this.host.scheduler.wake(this.copy);
   }
 }
 

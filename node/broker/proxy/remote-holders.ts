@@ -6,6 +6,7 @@
  * one-leader and paused-subscription). Deliveries without acknowledgement from another node are settled when they
  * arrive (rule kept-delivery).
  */
+import { LazyMap } from '../../../proto/base/collections/lazy-map.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import type { QueuedMessage } from '../../../proto/entry/queued-message.ts';
 import {
@@ -41,7 +42,7 @@ const EMPTY_CHANGE: Modification = { isFailed: false, annotations: null };
 export class RemoteHolders {
   private readonly queue: QueueClient;
   /** Only `open` and `drop` change it. */
-  readonly byId = new Map<HolderId, RemoteHolder>();
+  readonly byId = new LazyMap<HolderId, RemoteHolder>();
   private readonly settles: RemoteSettles;
   /** The epochs of the messages whose acknowledgements the last `repeat` has sent, by position. */
   private accepted: Map<number, number> | null = null;
@@ -63,7 +64,7 @@ export class RemoteHolders {
   }
 
   get hasUnsettled(): boolean {
-    return this.byId.values().some(({ held }) => held.size > 0);
+    return Iterator.from(this.byId.values()).some(({ held }) => held.size > 0);
   }
 
   /** Pauses or resumes all consumers, whatever their own flow is. */

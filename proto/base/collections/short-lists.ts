@@ -10,9 +10,13 @@ export function shortList<T extends object>(): T[] {
   return list as T[]; // it is empty
 }
 
-/** Returns `list` with one more item. */
-export function pushed<T>(list: T[] | null, item: T): T[] {
+/** The value of lists that are mostly empty, and grow only by `pushed`. An empty array of their own takes 32 bytes. */
+export const NO_ITEMS: readonly never[] = [];
+
+/** Returns `list` with one more item. It changes `list`, unless that is empty. */
+export function pushed<T>(list: readonly T[] | null, item: T): T[] {
   if (list === null || list.length === 0) return [item];
-  list.push(item);
-  return list;
+  const own = list as T[]; // only the empty list is shared
+  own.push(item);
+  return own;
 }

@@ -158,7 +158,7 @@ export class SimReplicaState {
 type Change = (state: SimReplicaState) => void;
 
 export class SimReplicaLog implements ReplicaLog {
-  readonly recovered: RecoveredReplica;
+  recovered: RecoveredReplica;
   readonly hasOwnParts = false;
   hasKnownLanes = true;
   private readonly listener: ReplicaLogListener;
