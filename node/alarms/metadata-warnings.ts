@@ -65,12 +65,13 @@ export class MetadataWarnings implements MetadataListener {
 
   onChanges(changes: readonly Change[]): void {
     let isChanged = false;
-    for (const { table, key, after } of changes) {
+    for (const change of changes) {
+      const { table, key, after } = change;
       if (table === 'bindings' && this.danglingBindings.delete(key)) {
         this.problems.delete(`bindings ${key}`);
         isChanged = true;
       }
-      if (!isChecked(table)) continue;
+      if (!isChecked(table) || keepsDeclaration(change)) continue;
       if (this.check(table, key, after as MetadataTables[typeof table] | null)) isChanged = true; // a row of `table`
     }
     for (const [key, binding] of [...this.danglingBindings]) {
@@ -128,6 +129,12 @@ export class MetadataWarnings implements MetadataListener {
       size === 1 ? 'a definition cannot be used as it is' : `${size} definitions cannot be used as they are`;
     this.warnings.raise(WARNING, `${count}; delete or replace: ${[...listed, ...more].join('; ')}`);
   }
+}
+
+/** Returns true if only the state of a queue has changed, such as its roster. A restart does that to every queue. */
+function keepsDeclaration({ table, before, after }: Change): boolean {
+  if (table !== 'queues' || before === null || after === null) return false;
+  return before.id === after.id && before.arguments === after.arguments;
 }
 
 function isChecked(table: keyof MetadataTables): table is CheckedTable {
