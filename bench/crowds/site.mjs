@@ -24,11 +24,12 @@ export class Site {
   brokenLinks = null;
   #service;
   #rabbitPorts = null;
-  #stopped = null;
+  /** The indexes of the nodes that are down. */
+  #stopped = [];
   #cpuSecondsOfStopped = 0;
 
   constructor(workshop, { kind = 'warren', checkout = root, ...fields }, count) {
-    WarrenNode.checkout = resolve(checkout);
+    this.checkout = WarrenNode.checkout = resolve(checkout);
     this.cluster = Object.assign(new clusterKinds[kind](workshop, count), fields);
   }
 
@@ -68,13 +69,13 @@ export class Site {
 
   async stopNode(index, signal) {
     this.#cpuSecondsOfStopped += cpuSecondsOf(this.cluster.pids[index]);
-    this.#stopped = index;
+    this.#stopped.push(index);
     await this.cluster.stopNode(index, signal);
   }
 
   async startAgain() {
     await this.cluster.startAgain();
-    this.#stopped = null;
+    this.#stopped = [];
   }
 
   /** Kills the nodes, because a normal stop would first hand over thousands of queues. */
@@ -85,12 +86,13 @@ export class Site {
   }
 
   #runningPids() {
-    return (this.cluster.pids ?? []).filter((_, index) => index !== this.#stopped);
+    return (this.cluster.pids ?? []).filter((_, index) => !this.#stopped.includes(index));
   }
 
   #readLog(line) {
     const peer = /the link with (\S+) is down/.exec(line)?.[1];
-    if (peer !== undefined && peer !== this.cluster.nodes?.[this.#stopped]?.nodeName) this.brokenLinks++;
+    const isStopped = this.#stopped.some((index) => this.cluster.nodes[index].nodeName === peer);
+    if (peer !== undefined && !isStopped) this.brokenLinks++;
     if (!aboutClient.test(line)) console.error(line);
   }
 }
