@@ -1,5 +1,6 @@
 /**
- * Produces the bytes of a backup while the cluster runs. The node that got the request reads one queue after the other.
+ * Produces the bytes of a backup while the cluster runs. The node that got the request writes one queue after the other,
+ * and fetches small ones in groups.
  *
  * A round saves the messages of a `Cut`, including those that the broker has moved since. One round is enough unless a watch
  * is lost: to a change of leader, or to its memory limit. The missed messages are
@@ -23,6 +24,7 @@ import { headerPieces, isSaved, type SavedTracking, savedQueue } from './header.
 import type { Answers } from './leader-answers.ts';
 import { type Leaders, unavailable } from './leaders.ts';
 import { leftOutNotes } from './left-out.ts';
+import { GROUP_SIZE } from './small-queues.ts';
 
 const ROUNDS_MAX = 3;
 /** Maximum number of times that a cut adds the queues that were declared while it began. */
@@ -30,6 +32,8 @@ const WATCH_STEPS_MAX = 8;
 /** Maximum number of slices that are read from an urgent queue before the next one. */
 const URGENT_SLICES_MAX = 16;
 const NAMED_QUEUES_MAX = 10;
+/** Smaller frames are joined, because each part of the file is a message to the client. */
+const PART_BYTES_MIN = 128 * 1024;
 
 /** A queue of the file. A stream has the next offset as its cursor 0. */
 interface Source {
@@ -67,7 +71,7 @@ export class Backup {
     const copied = this.leaders.whyCopied((vhost) => (this.vhost ?? vhost) === vhost);
     let uncertain: QueueDefinition[] = [];
     for (let round = 0; round === 0 || (uncertain.length > 0 && round < ROUNDS_MAX); round++) {
-      for await (const frame of this.round(round === 0)) yield* [writer.head(frame), frame.payload];
+      yield* bytesOf(this.round(round === 0), writer);
       uncertain = [...this.sources.values()].flatMap(({ state, queue }) =>
         state === 'complete' ? [] : queue.definition,
       );
@@ -101,7 +105,9 @@ export class Backup {
       await cut.fix();
       if (header !== null) yield await headerFrame(header);
       for (const queue of added) yield jsonFrame(FrameKind.queue, 0, savedQueue(queue));
-      for (const source of this.sources.values()) {
+      const sources = [...this.sources.values()];
+      for (const [at, source] of sources.entries()) {
+        if (at % GROUP_SIZE === 0) await cut.readAhead(sources.slice(at, at + GROUP_SIZE).filter(isUnread));
         for await (const frame of this.framesOf(source, cut)) {
           yield frame;
           if (cut.urgent.size > 0) yield* this.urgentFrames(source, cut);
@@ -158,7 +164,7 @@ export class Backup {
     try {
       if (isStream(queue)) yield* framesOfStream(queue, source);
       else {
-        const ask = (cursors: Cursors, until: number | null) => this.ask(source, cut, cursors, until);
+        const ask = (cursors: Cursors, until: number | null) => cut.slice(queue, cursors, until);
         for await (const slice of this.leaders.slices(source, ask)) yield* take(source, slice);
       }
     } catch (error) {
@@ -175,16 +181,33 @@ export class Backup {
     cut.urgent.clear();
     for (const source of ids.flatMap((id) => this.sources.get(id) ?? [])) {
       for (let left = URGENT_SLICES_MAX; left > 0 && source !== current && source.state === 'unread'; left--) {
-        const slice = await this.ask(source, cut, source.cursors, null);
+        const slice = await cut.slice(source.queue, source.cursors, null);
         if (slice !== null) yield* take(source, slice);
         if (slice?.hasMoved !== true) break;
       }
     }
   }
+}
 
-  private ask({ queue }: Source, cut: Cut, cursors: Cursors, until: number | null) {
-    return this.leaders.ask(queue, { type: 'slice', cursors, until, cutId: cut.id }, cut.nodes.get(queue.id));
+async function* bytesOf(frames: AsyncIterable<Frame>, writer: FrameWriter): AsyncGenerator<Buffer> {
+  const small: Buffer[] = [];
+  let bytes = 0;
+  for await (const frame of frames) {
+    const { payload } = frame;
+    const isLarge = payload.length >= PART_BYTES_MIN;
+    small.push(writer.head(frame));
+    if (!isLarge) small.push(payload);
+    bytes += payload.length;
+    if (bytes < PART_BYTES_MIN && frame.kind !== FrameKind.header) continue;
+    bytes = 0;
+    yield Buffer.concat(small.splice(0));
+    if (isLarge) yield payload;
   }
+  if (small.length > 0) yield Buffer.concat(small);
+}
+
+function isUnread({ state }: Source): boolean {
+  return state === 'unread';
 }
 
 /** Nothing moves out of a stream. A retained message is only replaced in its own queue, which is read to its present end. */

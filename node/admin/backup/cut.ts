@@ -7,8 +7,11 @@
  * the cut of some queue, whose watch keeps it if it leaves. A message that moves between the steps is saved in both queues.
  */
 import { randomUUID } from 'node:crypto';
+import type { Cursors } from '../../broker/queue/contents/backup-watches.ts';
 import type { Queue } from '../../broker/queue/queue.ts';
+import type { Answers } from './leader-answers.ts';
 import type { Leaders } from './leaders.ts';
+import { slicesIn } from './small-queues.ts';
 import type { WatchStep } from './watches.ts';
 
 /** Pause between two questions for the urgent queues of a node. They also keep its watches alive. */
@@ -20,6 +23,8 @@ export class Cut {
   readonly urgent = new Set<number>();
   /** The node that was asked to watch a queue, by the id of the queue. */
   readonly nodes = new Map<number, string>();
+  /** The slices that `readAhead` has fetched, by the id of the queue. */
+  private readonly ahead = new Map<number, Answers['slice']>();
   private readonly leaders: Leaders;
   private isEnded = false;
 
@@ -41,6 +46,27 @@ export class Cut {
 
   async fix(): Promise<void> {
     await Promise.all(Array.from(new Set(this.nodes.values()), (nodeId) => this.poll(nodeId, 'cut')));
+  }
+
+  /** Asks each node once for the next slices of those of its queues that are small. */
+  async readAhead(sources: readonly { readonly queue: Queue; readonly cursors: Cursors }[]): Promise<void> {
+    const watched = sources.filter(({ queue }) => this.nodes.has(queue.id));
+    const byNode = Map.groupBy(watched, ({ queue }) => this.nodes.get(queue.id)!);
+    const read = async ([nodeId, own]: [string, typeof watched]): Promise<void> => {
+      const small = own.map(({ queue, cursors }) => [queue.id, cursors] as const);
+      const answer = await this.leaders.askSmall(nodeId, { cutId: this.id, small });
+      if (answer !== null) for (const [queueId, slice] of slicesIn(answer)) this.ahead.set(queueId, slice);
+    };
+    await Promise.all(Array.from(byNode, read));
+  }
+
+  /** Resolves with the next slice of a queue, or with null if it was deleted. @throws AdminRefusal */
+  async slice(queue: Queue, cursors: Cursors, until: number | null): Promise<Answers['slice'] | null> {
+    const slice = this.ahead.get(queue.id);
+    this.ahead.delete(queue.id);
+    return (
+      slice ?? this.leaders.ask(queue, { type: 'slice', cursors, until, cutId: this.id }, this.nodes.get(queue.id))
+    );
   }
 
   end(): void {

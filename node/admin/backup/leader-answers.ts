@@ -62,11 +62,11 @@ export async function answerAsLeader(
 ): Promise<Answers[keyof Answers] | null> {
   const queue = ledQueueOf(topology.queuesById.get(queueId)?.queue ?? null);
   const watch = question.type === 'slice' ? watches.find(question.cutId, queueId) : null;
-  if (question.type === 'slice' && watch?.state === 'deleted') return sliceOf(null, watch, question.cursors, null);
+  if (question.type === 'slice' && watch?.state === 'deleted') return takeSlice(null, watch, question.cursors, null);
   if (queue === null || queue.isOpening) return null;
   if (question.type === 'slice') {
     const { cursors, until } = question;
-    if (watch?.state === 'open' && watch.end !== null) return sliceOf(queue, watch, cursors, until);
+    if (watch?.state === 'open' && watch.end !== null) return takeSlice(queue, watch, cursors, until);
     // A message that is requeued without end would leave its position during every read.
     const brief = queue.inspector.watchForBackup({ freeBytes: SLICE_BYTES_MAX }, 0);
     brief.cut();
@@ -79,12 +79,19 @@ export async function answerAsLeader(
   return { ...queue.inspector.backupCounts, attempts };
 }
 
+/** The last slice closes the watch. */
+async function takeSlice(queue: LocalQueue | null, watch: BackupWatch, before: Cursors, asked: number | null) {
+  const slice = await sliceOf(queue, watch, before, asked);
+  if (slice?.hasMore === false) watch.close();
+  return slice;
+}
+
 /**
  * Merges the log and the watch. The slice may go beyond `asked`, so that the last one of a lane has everything that was there
- * at one moment. The last slice closes the watch.
+ * at one moment.
  * @param queue null if it was deleted
  */
-async function sliceOf(
+export async function sliceOf(
   queue: LocalQueue | null,
   watch: BackupWatch,
   before: Cursors,
@@ -121,7 +128,6 @@ async function sliceOf(
   if (queue?.isDeleted === true) return null; // it has no lanes any more
   const [hasMore, isWatched] = [nextLane() !== undefined, watch.state !== 'closed'];
   const hasMoved = watch.items.some((item) => item.position >= (cursors[item.lane] ?? 0));
-  if (!hasMore) watch.close();
   return { cursors, until, hasMore, isWatched, hasMoved, count: items.length, payload: encodeMessages(items) };
 }
 

@@ -12,6 +12,7 @@ import { ANSWER_MS, RETRY_MS } from '../messages/waiting.ts';
 import type { NodeParts } from '../node-parts.ts';
 import { REPORT_TIMEOUT_MS, type Report, type ReportAnswer } from '../peers/peer-questions.ts';
 import { type Answers, answerAsLeader, type Question } from './leader-answers.ts';
+import { readSmallQueues, type SmallAnswer, type SmallQuestion } from './small-queues.ts';
 import { Watches, type WatchStep } from './watches.ts';
 
 const PIECE_BYTES = 3 * 1024 * 1024;
@@ -22,6 +23,7 @@ const KEPT_MAX = 4;
 type PeerQuestion =
   | { readonly token: number; readonly start: number }
   | { readonly cutId: string; readonly step: WatchStep }
+  | SmallQuestion
   | { readonly queueId: number; readonly question: Question };
 type Piece = { readonly token: number; readonly bytes: number; readonly attachment: Buffer };
 
@@ -100,10 +102,16 @@ export class Leaders {
       if (leader === undefined) return null;
       const answer = await (leader === nodeId
         ? answerAsLeader(broker.topology, this.watches, id, question)
-        : this.askPeer(leader, id, question));
+        : this.askPeer(leader, { queueId: id, question }));
       if (answer !== null || queue === undefined) return answer as Answers[Asked['type']] | null; // of `answerAsLeader`
       if (!this.isDeleted(queue)) this.checkPatience(queue, sinceMs);
     }
+  }
+
+  /** Resolves with null if the node does not answer, or is of a release that does not know the question. */
+  async askSmall(nodeId: string, question: SmallQuestion): Promise<SmallAnswer | null> {
+    if (nodeId === this.parts.nodeId) return readSmallQueues(this.parts.broker.topology, this.watches, question);
+    return (await this.askPeer(nodeId, question)) as SmallAnswer | null; // of `readSmallQueues`
   }
 
   /** Resolves with the ids of the node's queues that should be read first. */
@@ -114,11 +122,11 @@ export class Leaders {
     return Array.isArray(urgent) ? urgent : [];
   }
 
-  private async askPeer(nodeId: string, queueId: number, question: Question): Promise<object | null> {
+  private async askPeer(nodeId: string, question: PeerQuestion): Promise<object | null> {
     const ask = async (asked: PeerQuestion) =>
       ((await this.parts.questions?.ask(nodeId, { about: 'backup', ...asked })) ?? null) as Piece | null;
-    const answer = await ask({ queueId, question });
-    if (answer === null || question.type !== 'slice') return answer;
+    const answer = await ask(question);
+    if (answer?.token === undefined) return answer;
     const { token, bytes, attachment, ...fields } = answer;
     const payload = attachment.length === bytes ? attachment : Buffer.concat([attachment], bytes);
     for (let start = attachment.length; start < bytes;) {
@@ -137,7 +145,9 @@ export class Leaders {
     }
     const { topology } = this.parts.broker;
     if ('step' in asked) return JSON.stringify(this.watches.answer(topology, asked.cutId, asked.step));
-    const answer = await answerAsLeader(topology, this.watches, asked.queueId, asked.question);
+    const answer = await ('small' in asked
+      ? readSmallQueues(topology, this.watches, asked)
+      : answerAsLeader(topology, this.watches, asked.queueId, asked.question));
     if (answer === null || !('payload' in answer)) return JSON.stringify(answer);
     const { payload, ...fields } = answer;
     return this.pieceOf(fields, payload, ++this.lastToken, 0);

@@ -10,30 +10,12 @@ import { test } from 'node:test';
 import { getHeapSpaceStatistics } from 'node:v8';
 import { generate, type Packet } from 'mqtt-packet';
 import { garbageCollector } from '../../../node/base/garbage-collector.ts';
-import { type StartedNode, startNode } from '../../../node/index.ts';
-import { freePort } from '../../support/broker/ports.ts';
-import { temporaryFolder } from '../../support/temporary-folder.ts';
+import { startEmbeddedCluster } from '../../support/broker/embedded-cluster.ts';
 import { RawMqttClient } from './support/client.ts';
 
 const NODE_COUNT = 3;
 const GROUP_SIZE = 300;
 const DEVICE_BYTES_MAX = 24_000;
-
-async function startCluster(): Promise<StartedNode<number | null>[]> {
-  const ports = await Promise.all(Array.from({ length: NODE_COUNT }, freePort));
-  const members = ports.map((port, i) => [
-    `cluster_formation.classic_config.nodes.${i + 1}`,
-    `n${i}@localhost:${port}`,
-  ]);
-  const shared = {
-    ...Object.fromEntries(members),
-    'cluster.interface': '127.0.0.1',
-    'cluster.node_timeout': 60_000,
-    'warren.cookie': 'the cookie of three nodes in one process',
-  };
-  const configs = ports.map((port, i) => ({ ...shared, 'cluster.port': port, 'warren.node_name': `n${i}@localhost` }));
-  return Promise.all(configs.map((config) => startNode({ dataDir: temporaryFolder('devices'), mqtt: true, config })));
-}
 
 /** Returns the socket of a device that has subscribed and acknowledged one message. It keeps nothing else. */
 async function addDevice(port: number, name: string, publisher: RawMqttClient): Promise<Socket> {
@@ -59,7 +41,7 @@ function retainedBytes(): number {
 }
 
 test(`an idle persistent device retains at most ${DEVICE_BYTES_MAX} bytes of heap on each node`, async (t) => {
-  const nodes = await startCluster();
+  const nodes = await startEmbeddedCluster(NODE_COUNT, { mqtt: true });
   const sockets: Socket[] = [];
   t.after(async () => {
     for (const socket of sockets) socket.destroy();
