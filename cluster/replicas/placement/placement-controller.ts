@@ -38,8 +38,13 @@ const FAILOVER_MS = 3000;
 const FAILOVER_QUEUES_MIN = 1000;
 /** Maximum time to wait for a leader that was asked to move. */
 const MOVE_MS = 3000;
-/** Maximum number of queues that move a replica at the same time. Each has one more copy meanwhile. */
-export const REPLICA_MOVES_MAX = 8;
+/**
+ * Number of queues that move a replica at the same time. Each has one more copy meanwhile. Every move that has ended
+ * within `RECENT_MS` allows one more, so that short queues do not wait for round trips, and long ones remain few.
+ */
+export const REPLICA_MOVES_MIN = 8;
+export const REPLICA_MOVES_MAX = 200;
+const RECENT_MS = 2000;
 
 export class PlacementController implements MetadataListener {
   private readonly metadata: ReplicationMetadata;
@@ -61,6 +66,8 @@ export class PlacementController implements MetadataListener {
   private readonly planned = new Set<string>();
   /** Keys of queues whose pending change begins their move. */
   private readonly beginning = new Set<string>();
+  /** When the recent moves have ended, the oldest first. */
+  private readonly movedAtMs: number[] = [];
   private commands = 0;
   private wasController = false;
   private readonly downSinceMs = new Map<string, number>();
@@ -88,7 +95,7 @@ export class PlacementController implements MetadataListener {
       switch (change.table) {
         case 'queues':
           this.moving.delete(change.key);
-          if (change.before !== null && change.after !== null) this.secondCopies.onQueue(change.before, change.after);
+          if (change.before !== null && change.after !== null) this.onQueue(change.before, change.after);
           if (change.after !== null && this.wasController) this.waiting.add(change.key);
           break;
         case 'policies':
@@ -98,6 +105,17 @@ export class PlacementController implements MetadataListener {
           this.isWalkDue = true;
       }
     }
+  }
+
+  private onQueue(before: QueueDefinition, after: QueueDefinition): void {
+    this.secondCopies.onQueue(before, after);
+    const from = before.replication?.move?.from;
+    if (from === undefined || membersOf(after).includes(from)) return;
+    if (this.movedAtMs.push(this.clock.monotonicMs()) > REPLICA_MOVES_MAX - REPLICA_MOVES_MIN) this.movedAtMs.shift();
+  }
+
+  private get allowedMoves(): number {
+    return REPLICA_MOVES_MIN + this.movedAtMs.length;
   }
 
   get isWalking(): boolean {
@@ -161,9 +179,11 @@ export class PlacementController implements MetadataListener {
   }
 
   private checkPlanned(): void {
-    let count = 0;
+    const { movedAtMs } = this;
+    while (movedAtMs.length > 0 && movedAtMs[0]! < this.clock.monotonicMs() - RECENT_MS) movedAtMs.shift();
+    let left = Math.max(REPLICA_MOVES_MIN, this.allowedMoves - this.placement.begunMoveCount);
     for (const key of this.planned) {
-      if (++count > REPLICA_MOVES_MAX) break;
+      if (left-- === 0) break;
       this.planned.delete(key);
       this.waiting.add(key);
     }
@@ -199,7 +219,7 @@ export class PlacementController implements MetadataListener {
 
   private stepOf(key: string, queue: QueueDefinition, nodes: PlacementNode[]): SetReplicas | MoveLeader | null {
     const { placement, beginning } = this;
-    const mayBeginMove = placement.begunMoveCount + beginning.size < REPLICA_MOVES_MAX;
+    const mayBeginMove = placement.begunMoveCount + beginning.size < this.allowedMoves;
     const step = placement.nextStep(queue, this.secondCopies.withUnfit(queue, nodes), mayBeginMove);
     if (isChecking && step?.type === 'set-replicas' && step.promoteOnFailure !== 'always') {
       const removed = membersOf(queue).filter((nodeId) => !step.replicas.includes(nodeId));

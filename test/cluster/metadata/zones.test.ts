@@ -6,7 +6,11 @@ import { together } from '../../../cluster/metadata/commands.ts';
 import type { QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { membersOf } from '../../../cluster/metadata/members.ts';
 import type { ReplicationOptions } from '../../../cluster/replicas/options.ts';
-import { PlacementController, REPLICA_MOVES_MAX } from '../../../cluster/replicas/placement/placement-controller.ts';
+import {
+  PlacementController,
+  REPLICA_MOVES_MAX,
+  REPLICA_MOVES_MIN,
+} from '../../../cluster/replicas/placement/placement-controller.ts';
 import { QueuePlacement } from '../../../cluster/replicas/placement/queue-placement.ts';
 import { Severity } from '../../../cluster/replication/role.ts';
 import { node, policy, queue } from '../builders.ts';
@@ -21,6 +25,7 @@ class World {
   policy: Readonly<Record<string, unknown>> | null = { 'ha-mode': 'exactly', 'ha-params': 3 };
   readonly policies = { stepCount: 0, ofQueue: () => this.policy };
   readonly placement = new QueuePlacement(this.metadata.view, this.policies);
+  nowMs = 0;
   private readonly controller: PlacementController;
 
   /** @param zones one letter for each of the nodes A, B, ...; a dash for a node without the tag */
@@ -33,7 +38,7 @@ class World {
     }
     const health = { severityOf: (nodeId: string) => this.severities.get(nodeId) ?? Severity.none };
     const rest = {
-      clock: { monotonicMs: () => 0 },
+      clock: { monotonicMs: () => this.nowMs },
       liveness: { isLeaseHeld: () => false },
       node: { nodeId: IDS[0] },
       network: { subscribe() {}, linkOf: () => 1 },
@@ -136,9 +141,10 @@ test('rebalancing ends with spread queues and even nodes, keeps three complete c
       assert.ok(plans < 10);
       while (world.placement.moveCount > 0) {
         assert.ok(++ticks < 500);
+        world.nowMs += 3000;
         world.tick();
         assert.ok(world.queues.every(({ replication }) => replication!.inSync.length >= 3));
-        assert.ok(world.queues.filter((one) => membersOf(one).length > 3).length <= REPLICA_MOVES_MAX);
+        assert.ok(world.queues.filter((one) => membersOf(one).length > 3).length <= REPLICA_MOVES_MIN);
         world.sync(world.queues.filter(({ id }) => (id + luck + ticks) % 3 === 0));
       }
     }
@@ -155,6 +161,21 @@ test('rebalancing ends with spread queues and even nodes, keeps three complete c
     }
   });
   await fc.assert(property, RUNS);
+});
+
+test('queues whose moves end at once are moved in large groups', () => {
+  const world = new World('------');
+  for (let i = 0; i < 600; i++) world.metadata.declare(`q${i}`, IDS.slice(0, 3), 2);
+  assert.equal(world.plan(), 600);
+  const counts: number[] = [];
+  while (world.placement.moveCount > 0 && counts.length < 40) {
+    world.nowMs += 50;
+    world.tick();
+    counts.push(world.placement.begunMoveCount);
+    world.sync();
+  }
+  assert.deepEqual([counts[0], counts.at(-1)], [REPLICA_MOVES_MIN, 0]);
+  assert.ok(Math.max(...counts) <= REPLICA_MOVES_MAX, `${counts}`);
 });
 
 /** Returns a world in which q has two replicas in zone a, and only D can repair that. */
