@@ -5,7 +5,9 @@
  * Source: RabbitMQ's documentation of password hashing; the example in it is the test. RabbitMQ 4.4 for PBKDF2.
  */
 import { hash, pbkdf2, randomBytes, timingSafeEqual } from 'node:crypto';
+import { once } from 'node:events';
 import { promisify } from 'node:util';
+import { Worker } from 'node:worker_threads';
 import { PBKDF2_ALGORITHM } from '../../cluster/metadata/definitions.ts';
 
 const SALT_BYTES = 4;
@@ -23,7 +25,12 @@ export const DEFAULT_HASHING_ALGORITHM = 'rabbit_password_hashing_sha256';
 /** Passwords of unknown users are compared with this hash, so that the time does not reveal whether a user exists. */
 const NOBODYS_HASH = Buffer.alloc(SALT_BYTES + 32, 0x5a);
 
-/** The process computes one slow digest at a time, because the disk needs the other threads of the pool. */
+/** The program of `digestInOwnThread`. */
+const DIGEST_PROGRAM = `
+  const { parentPort, workerData } = require('node:worker_threads');
+  parentPort.postMessage(require('node:crypto').pbkdf2Sync(...workerData));`;
+
+/** The thread pool computes one slow digest at a time, because the disk needs its other threads. */
 let lastSlowDigest: Promise<unknown> = Promise.resolve();
 
 export function isHashingAlgorithm(name: string): boolean {
@@ -50,7 +57,10 @@ export async function newPasswordHash(password: string, configured: string | nul
     return { passwordHash: hashPassword(password, randomBytes(SALT_BYTES), hashingAlgorithm), hashingAlgorithm };
   }
   const salt = randomBytes(PBKDF2.saltBytes);
-  return { passwordHash: Buffer.concat([salt, await slowDigest(salt, password)]).toString('base64'), hashingAlgorithm };
+  return {
+    passwordHash: Buffer.concat([salt, await digestInPool(salt, password)]).toString('base64'),
+    hashingAlgorithm,
+  };
 }
 
 /** @throws RangeError unless the algorithm is a quick one */
@@ -69,7 +79,7 @@ function digest(algorithm: string, salt: Buffer, password: string): Buffer {
   return hash(algorithm, Buffer.concat([salt, Buffer.from(password, 'utf8')]), 'buffer');
 }
 
-function slowDigest(salt: Buffer, password: string): Promise<Buffer> {
+export function digestInPool(salt: Buffer, password: string): Promise<Buffer> {
   const result = lastSlowDigest.then(() =>
     promisify(pbkdf2)(password, salt, PBKDF2.rounds, PBKDF2.digestBytes, 'sha256'),
   );
@@ -77,11 +87,30 @@ function slowDigest(salt: Buffer, password: string): Promise<Buffer> {
   return result;
 }
 
+/** Like `digestInPool`, without waiting for other digests. Starting the thread costs about a quarter of a digest. */
+export async function digestInOwnThread(salt: Buffer, password: string): Promise<Buffer> {
+  const workerData = [password, Uint8Array.from(salt), PBKDF2.rounds, PBKDF2.digestBytes, 'sha256'];
+  try {
+    const [bytes] = await once(
+      new Worker(DIGEST_PROGRAM, { eval: true, workerData, execArgv: [], env: {} }),
+      'message',
+    );
+    return Buffer.from(bytes);
+  } catch {
+    return digestInPool(salt, password); // a fault: the process may not start a further thread
+  }
+}
+
 /**
  * Compares a password with a hash in constant time. An empty password, a hash of the wrong length and an unknown
  * algorithm never match.
  */
-export async function isPasswordOf(password: string, passwordHash: string, algorithm: string): Promise<boolean> {
+export async function isPasswordOf(
+  password: string,
+  passwordHash: string,
+  algorithm: string,
+  slowDigest = digestInPool,
+): Promise<boolean> {
   const stored = Buffer.from(passwordHash, 'base64');
   if (password === '' || stored.length !== hashBytesOf(algorithm)) {
     compareWithNobody(password);

@@ -9,7 +9,7 @@ import type { Operable } from '../../node/wiring/node-options.ts';
 import { startApiNode } from '../plugins/management/support/api.ts';
 
 const stored = await newPasswordHash('secret', PBKDF2_ALGORITHM);
-const open = () => new SlowPasswords({ monotonicMs: () => 0 });
+const open = (coreCount = 2) => new SlowPasswords({ monotonicMs: () => 0 }, coreCount);
 
 /** Counts the computations in the thread pool, and how many ran at once. */
 function computations(t: TestContext) {
@@ -27,7 +27,7 @@ function computations(t: TestContext) {
   return seen;
 }
 
-test('a crowd costs one computation for each password, and one runs at a time', async (t) => {
+test('a crowd costs one computation for each password, and one runs at a time on two cores', async (t) => {
   const [passwords, seen] = [open(), computations(t)];
   const given = Array.from({ length: 1000 }, (_, i) => (i % 2 === 0 ? 'secret' : 'wrong'));
   const changed = newPasswordHash('other', PBKDF2_ALGORITHM);
@@ -38,6 +38,17 @@ test('a crowd costs one computation for each password, and one runs at a time', 
   );
   assert.equal(await passwords.check('secret', await changed, {}), false);
   assert.deepEqual(seen, { count: 4, atOnceMax: 1 });
+});
+
+test('four cores compute three passwords at once, of which the thread pool takes one', async (t) => {
+  const [passwords, seen] = [open(4), computations(t)];
+  let threadCount = 0;
+  const onWorker = (): void => void threadCount++;
+  process.on('worker', onWorker);
+  t.after(() => process.off('worker', onWorker));
+  const given = ['guess', 'secret', 'wrong', 'secret', 'guess'];
+  const results = await Promise.all(given.map((password) => passwords.check(password, stored, {})));
+  assert.deepEqual([results, seen.count, threadCount], [[false, true, false, true, false], 1, 2]);
 });
 
 test('nothing is computed for a token, or for a client that has left the line', async (t) => {
