@@ -14,9 +14,10 @@
 import { Slices } from '../base/slices.ts';
 import { WaitingLine } from '../base/waiting-line.ts';
 import { Undecided } from './access.ts';
+import { GrowingLimit, QUICK_MS } from './growing-limit.ts';
 
 export const HOLD_MS_MAX = 1000;
-/** Maximum number of checks that wait for a server. It is below the number of connections, so that logins still get one. */
+/** Number of checks that wait for a slow server. It is below the number of connections, so that logins still get one. */
 export const CHECKS_AT_ONCE = 40;
 /** A consumer with more questions also goes to the end of the line, so several of its turns can run at once. */
 const QUESTIONS_PER_TURN = 8;
@@ -47,6 +48,7 @@ export class ReadGuards {
   private readonly answers: Answers;
   private readonly periodMs: number;
   private timer: NodeJS.Timeout | undefined;
+  private readonly limit = new GrowingLimit(CHECKS_AT_ONCE);
   private runningCount = 0;
   private expiryCount = 0;
 
@@ -76,14 +78,14 @@ export class ReadGuards {
 
   enqueue(guard: ReadGuard): void {
     this.line.add(guard, 0);
-    if (this.runningCount < CHECKS_AT_ONCE) void this.run();
+    if (this.runningCount < this.limit.count) void this.run();
   }
 
   private async run(): Promise<void> {
     this.runningCount++;
     await undefined; // a consumer must not end inside a delivery
     const slices = new Slices();
-    for (let guard = this.line.takeNext(0); guard !== null; guard = this.line.takeNext(0)) {
+    for (let guard = this.next(); guard !== null; guard = this.next()) {
       guard.progress ??= { checks: Iterator.from(guard.checks()), expiryCount: this.expiryCount, openTurns: 1 };
       const { progress } = guard;
       const turn = Array.from({ length: QUESTIONS_PER_TURN }, () => progress.checks.next().value);
@@ -100,6 +102,12 @@ export class ReadGuards {
       guard.onChecked(progress.expiryCount === this.expiryCount ? this.period : this.period - 1);
     }
     this.runningCount--;
+  }
+
+  /** Returns the guard for the next turn, or null if this run should end. */
+  private next(): ReadGuard | null {
+    if (this.line.length === 0) this.limit.reset();
+    return this.runningCount > this.limit.count ? null : this.line.takeNext(0);
   }
 
   private readonly openAll = (): void => {
@@ -123,8 +131,14 @@ export class ReadGuards {
 
   private async waitFor(answer: Promise<void>): Promise<void> {
     const overdue = setInterval(this.openAll, HOLD_MS_MAX).unref();
+    let isQuick = true;
+    const late = setTimeout(() => (isQuick = false), QUICK_MS).unref();
     await answer;
     clearInterval(overdue);
+    clearTimeout(late);
+    if (this.line.length === 0) return;
+    this.limit.onAnswer(isQuick);
+    if (this.runningCount < this.limit.count) void this.run();
   }
 }
 

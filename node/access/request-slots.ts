@@ -8,6 +8,7 @@
 import type { Clock } from '../../proto/base/time/clock.ts';
 import { WaitingLine } from '../base/waiting-line.ts';
 import type { LoginTarget } from './access.ts';
+import { GrowingLimit } from './growing-limit.ts';
 
 /** Maximum number of waiting requests. Further ones fail immediately. */
 export const WAITING_MAX = 20_000;
@@ -28,7 +29,8 @@ export class RequestSlots {
   private readonly waitMsMax: number;
   private readonly questions = new WaitingLine<Waiter>(Number.POSITIVE_INFINITY);
   private readonly logins = new WaitingLine<Waiter>();
-  private freeCount: number;
+  private readonly limit: GrowingLimit;
+  private takenCount = 0;
   private questionsInARow = 0;
 
   constructor(
@@ -36,7 +38,7 @@ export class RequestSlots {
     { count, waitMsMax }: { readonly count: number; readonly waitMsMax: number },
   ) {
     this.clock = clock;
-    this.freeCount = count;
+    this.limit = new GrowingLimit(count);
     this.waitMsMax = waitMsMax;
   }
 
@@ -46,8 +48,8 @@ export class RequestSlots {
    * @throws NotSent
    */
   async take(login: LoginTarget | null): Promise<void> {
-    if (this.freeCount > 0) {
-      this.freeCount--;
+    if (this.takenCount < this.limit.count) {
+      this.takenCount++;
       return;
     }
     if (this.questions.length + this.logins.length >= WAITING_MAX) {
@@ -69,11 +71,20 @@ export class RequestSlots {
     });
   }
 
-  release(): void {
-    let waiter = this.next();
-    for (; waiter?.login?.hasLeft?.() === true; waiter = this.next()) waiter.end(new NotSent('the client has left'));
-    if (waiter === null) this.freeCount++;
-    else waiter.end(null);
+  /** @param isQuick true if the server has answered within `QUICK_MS`, and may get more slots than `count` */
+  release(isQuick = false): void {
+    this.takenCount--;
+    this.limit.onAnswer(isQuick);
+    while (this.takenCount < this.limit.count) {
+      const waiter = this.next();
+      if (waiter === null) {
+        this.limit.reset();
+        return;
+      }
+      const hasLeft = waiter.login?.hasLeft?.() === true;
+      if (!hasLeft) this.takenCount++;
+      waiter.end(hasLeft ? new NotSent('the client has left') : null);
+    }
   }
 
   private next(): Waiter | null {

@@ -15,6 +15,8 @@ export interface HttpLimits {
   /** Time limit from the start of the request to the end of the response. */
   readonly requestTimeoutMs: number;
   readonly bytesMax: number;
+  /** Replaces `CONNECTIONS_MAX`. */
+  readonly connectionsMax?: number;
 }
 
 export interface HttpRequest {
@@ -40,13 +42,20 @@ const REDIRECTS_MAX = 5;
 
 export class HttpClient {
   private readonly limits: HttpLimits;
-  private readonly plainAgent = new http.Agent({ keepAlive: true, maxSockets: CONNECTIONS_MAX });
-  private readonly secureAgent = new https.Agent({ keepAlive: true, maxSockets: CONNECTIONS_MAX });
+  private readonly plainAgent: http.Agent;
+  private readonly secureAgent: https.Agent;
 
   /** @throws Error for a TLS option that can't be obeyed */
   constructor(tls: TlsClientOptions, limits: HttpLimits) {
     checkSupported(tls);
     this.limits = limits;
+    const pool = {
+      keepAlive: true,
+      maxSockets: limits.connectionsMax ?? CONNECTIONS_MAX,
+      maxFreeSockets: CONNECTIONS_MAX,
+    };
+    this.plainAgent = new http.Agent(pool);
+    this.secureAgent = new https.Agent(pool);
     // The files are read for each connection, so that renewed certificates need no restart.
     this.secureAgent.createConnection = (target, onCreated) => {
       secureOptions(tls)

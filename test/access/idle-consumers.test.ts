@@ -6,6 +6,7 @@ import { setTimeout as delay, setImmediate } from 'node:timers/promises';
 import amqp from 'amqplib';
 import rhea from 'rhea';
 import { AnswerCache } from '../../node/access/answer-cache.ts';
+import { GROWTH_MAX, QUICK_MS } from '../../node/access/growing-limit.ts';
 import { CHECKS_AT_ONCE, HOLD_MS_MAX } from '../../node/access/read-guards.ts';
 import { SystemClock } from '../../proto/base/time/clock.ts';
 import { ReasonCode } from '../../proto/mqtt/errors.ts';
@@ -190,18 +191,28 @@ function guardsOf(t: TestContext) {
   return { answers, waiting, create, checkOf };
 }
 
-test('a message for many consumers does not flood the server', async (t) => {
-  const { answers, waiting, create } = guardsOf(t);
-  const guards = Array.from({ length: 100 }, (_, index) => create(String(index)));
-  assert.ok(guards.every((guard) => guard.admits()));
-  answers.expire();
-  assert.ok(!guards.some((guard) => guard.admits()));
-  for (let count = 0; count < guards.length; count += waiting.length, waiting.length = 0) {
-    await waitFor(() => waiting.length > 0);
-    assert.ok(waiting.length <= CHECKS_AT_ONCE, `${waiting.length} questions at once`);
-    for (const answer of waiting) answer(true);
-  }
-});
+for (const [speed, answerMs, atOnceMax] of [
+  ['slow', QUICK_MS, CHECKS_AT_ONCE],
+  ['quick', QUICK_MS - 1, GROWTH_MAX * CHECKS_AT_ONCE],
+] as const) {
+  test(`a message for many consumers asks a ${speed} server ${atOnceMax} questions at once`, async (t) => {
+    const { answers, waiting, create } = guardsOf(t);
+    const guards = Array.from({ length: 600 }, (_, index) => create(String(index)));
+    assert.ok(guards.every((guard) => guard.admits()));
+    t.mock.timers.enable({ apis: ['setTimeout', 'setInterval'] });
+    answers.expire();
+    assert.ok(!guards.some((guard) => guard.admits()));
+    const counts: number[] = [];
+    for (let left = guards.length; left > 0; left -= counts.at(-1)!) {
+      // Checks pause when they have used their share of a turn.
+      for (let turn = 0; turn < 20 || waiting.length === 0; turn++) await setImmediate();
+      counts.push(waiting.length);
+      t.mock.timers.tick(answerMs);
+      for (const answer of waiting.splice(0)) answer(true);
+    }
+    assert.deepEqual([counts[0], Math.max(...counts)], [CHECKS_AT_ONCE, atOnceMax]);
+  });
+}
 
 test('a consumer waits for its turn while the server answers, and at most a second for a silent one', async (t) => {
   const { answers, waiting, create } = guardsOf(t);

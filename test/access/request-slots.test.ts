@@ -73,3 +73,16 @@ test('1,000 clients with a time limit of 10 s all connect, although the server g
   }
   assert.ok(seconds <= 50, `${connected.size} clients after ${seconds} s; the server needs 40 s`);
 });
+
+test('quick answers give a crowd three times the slots, and slow ones take them back', async () => {
+  const slots = new RequestSlots({ monotonicMs: () => 0 }, { count: 2, waitMsMax: 600_000 });
+  let takenCount = 0;
+  for (let i = 0; i < 100; i++) void slots.take(null).then(() => takenCount++);
+  const takenAfter = async (answers: number, isQuick: boolean): Promise<number> => {
+    for (let i = 0; i < answers; i++, takenCount--) slots.release(isQuick);
+    await new Promise(setImmediate);
+    return takenCount;
+  };
+  const counts = [await takenAfter(0, true), await takenAfter(20, true), await takenAfter(20, false)];
+  assert.deepEqual(counts, [2, 6, 2]);
+});

@@ -9,6 +9,7 @@ import { errorText } from '../../../proto/base/text/error-text.ts';
 import type { AuthResult } from '../../access/access.ts';
 import { AskedRights, type PermissionServer } from '../../access/asked-rights.ts';
 import type { Backend, BackendContext, Login } from '../../access/backends/backend.ts';
+import { GROWTH_MAX, QUICK_MS } from '../../access/growing-limit.ts';
 import type { LoginServer } from '../../access/login-servers.ts';
 import { NotSent, RequestSlots } from '../../access/request-slots.ts';
 import { CONNECTIONS_MAX, HttpClient } from '../../network/http-client.ts';
@@ -41,6 +42,7 @@ export class HttpBackend implements Backend {
       connectionTimeoutMs: authHttpConnectionTimeoutMs,
       requestTimeoutMs: authHttpRequestTimeoutMs,
       bytesMax: ANSWER_BYTES_MAX,
+      connectionsMax: GROWTH_MAX * CONNECTIONS_MAX,
     });
   }
 
@@ -115,7 +117,7 @@ export class HttpBackend implements Backend {
       this.server.onFault(errorText(error), askedAtMs);
       return new Error(errorText(error));
     } finally {
-      this.slots.release();
+      this.slots.release(this.server.isUp === true && this.context.clock.monotonicMs() - askedAtMs < QUICK_MS);
     }
   }
 
