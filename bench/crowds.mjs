@@ -33,13 +33,21 @@ const inCluster = {
   figures: [...arrival, cpu, links, memory],
   isSubscribing: true,
 };
+const afterArrival = {
+  ...inCluster,
+  figures: [
+    ...inCluster.figures,
+    less('CPU per first arrival', 'ms', 'firstCpuMs'),
+    less('memory per client after the first arrival', 'KiB', 'firstKib'),
+  ],
+};
 const events = {
   busy: { title: 'log in beside 1,000 publishers', ...onOneNode(2000, [...arrival, confirms]), run: besidePublishers },
   storm: { title: 'log in', ...onOneNode(4000, [...arrival, cpu, memory]), run: arrive },
   patient: { title: 'log in without a time-out', ...onOneNode(4000, [...arrival, cpu]), run: arrive, isPatient: true },
   fleet: { title: 'subscribe on three nodes', ...inCluster, run: arrive },
-  loss: { title: 'lose one of three nodes', ...inCluster, run: (stage) => disturb(stage, loseNode) },
-  restart: { title: 'go through a rolling restart', ...inCluster, run: (stage) => disturb(stage, restartNodes) },
+  loss: { title: 'lose one of three nodes', ...afterArrival, run: (stage) => disturb(stage, loseNode) },
+  restart: { title: 'go through a rolling restart', ...afterArrival, run: (stage) => disturb(stage, restartNodes) },
 };
 
 const options = option.read('node bench/crowds.mjs [options]', {
@@ -99,10 +107,11 @@ async function run(subject, scenario) {
     const plan = { protocol, ports: site.ports, isTls: keyType !== 'none', isSubscribing, loginMsMax };
     stage.release = () => (stage.crowd = new Crowd(workshop, count, plan));
     const emptyKib = site.memoryKib;
+    stage.clientKib = () => (site.memoryKib - emptyKib) / count;
     const figures = await scenario.run(stage);
-    const memoryKib = (site.memoryKib - emptyKib) / count;
+    const memoryKib = stage.clientKib();
     if (scenario.figures.includes(rested)) await sleep(1000 * options.rest);
-    return { ...figures, memoryKib, restedKib: (site.memoryKib - emptyKib) / count, brokenLinks: site.brokenLinks };
+    return { ...figures, memoryKib, restedKib: stage.clientKib(), brokenLinks: site.brokenLinks };
   } finally {
     await site.discard();
     await stage.crowd?.discard();
@@ -128,9 +137,10 @@ async function besidePublishers(stage) {
 
 /** Measures `event` after the whole crowd has arrived. */
 async function disturb(stage, event) {
-  stage.release();
-  if (!(await untilReady(stage))) throw new Error(`only ${stage.crowd.sumOf('ready')} clients were ready at first`);
-  return measure(stage, () => event(stage));
+  const first = await arrive(stage);
+  if (first.seconds === null) throw new Error(`only ${stage.crowd.sumOf('ready')} clients were ready at first`);
+  const firstKib = stage.clientKib();
+  return { ...(await measure(stage, () => event(stage))), firstCpuMs: first.cpuMs, firstKib };
 }
 
 async function loseNode(stage) {

@@ -39,6 +39,7 @@ const options = option.read('node bench/fleet.mjs [options]', {
   scale: option.positive('X', 1, 'factor for the number of queues'),
   warren: option.text('CHECKOUT', 'a built checkout to measure instead of this one'),
   rounds: option.rounds(1),
+  idle: option.flag('leaves out the load of 2,000 messages a second'),
   set: option.texts('KEY=VALUE', 'a setting of the nodes'),
 });
 
@@ -121,12 +122,14 @@ async function fill(port, count, addressOf) {
 
 async function measureUnderLoad(site, work) {
   const { ports, pids } = site.cluster;
-  const load = new LoadGenerator(workshop).startEndless({ port: ports[0], pid: pids[0] }, loadWords);
+  const load = options.idle
+    ? null
+    : new LoadGenerator(workshop).startEndless({ port: ports[0], pid: pids[0] }, loadWords);
   await sleep(1000);
   const [startMs, cpuSeconds] = [performance.now(), site.cpuSeconds];
   await work();
   const result = { seconds: (performance.now() - startMs) / 1000, cpuSeconds: site.cpuSeconds - cpuSeconds };
-  await load.stop();
+  await load?.stop();
   return result;
 }
 

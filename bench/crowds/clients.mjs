@@ -13,7 +13,7 @@ const subscribeMsMax = 30_000;
 const keepAliveSeconds = 3600;
 const secureContext = createSecureContext();
 
-const report = { ready: 0, attempts: 0, arrivals: 0 };
+const report = { ready: 0, attempts: 0, arrivals: 0, messages: 0 };
 let plan = null;
 
 const mqttText = (text) => Buffer.concat([frames.uint16(text.length), Buffer.from(text)]);
@@ -42,16 +42,18 @@ const protocols = {
     greeting(index) {
       const flags = frames.uint8(plan.isSubscribing ? 0xc0 : 0xc2); // user, password, and perhaps a clean session
       const head = [mqttText('MQTT'), frames.uint8(4), flags, frames.uint16(keepAliveSeconds)];
-      return mqttPacket(0x10, ...head, ...[`device-${index}`, 'guest', 'guest'].map(mqttText));
+      const login = plan.hasOwnUser ? `device-${index}` : 'guest';
+      return mqttPacket(0x10, ...head, ...[`device-${index}`, login, login].map(mqttText));
     },
     lengthOf: (bytes) => (bytes.length < 2 ? Infinity : 2 + bytes[1]),
     take(client, packet) {
       const isConnack = packet[0] === 0x20 && packet[3] === 0;
       const isSuback = packet[0] === 0x90 && packet[4] === 1;
       if (isConnack) {
-        const filter = mqttText(`devices/${client.index}/commands`);
+        const filter = mqttText(plan.filter ?? `devices/${client.index}/commands`);
         client.onLogin(mqttPacket(0x82, frames.uint16(1), filter, frames.uint8(1)));
       } else if (isSuback) client.onReady();
+      else if (packet[0] >> 4 === 3) report.messages++;
       else client.socket.destroy();
     },
   },

@@ -10,7 +10,7 @@ export class Crowd {
   #children = [];
   #reports = [];
 
-  /** @param plan `protocol`, `ports`, `isTls`, `isSubscribing` and `loginMsMax` */
+  /** @param plan `protocol`, `ports`, `isTls`, `isSubscribing` and `loginMsMax`; for MQTT also `filter` and `hasOwnUser` */
   constructor(workshop, count, plan) {
     this.#workshop = workshop;
     this.count = count;
@@ -22,7 +22,7 @@ export class Crowd {
     }
   }
 
-  /** @param name `ready`, `attempts` or `arrivals` */
+  /** @param name `ready`, `attempts`, `arrivals` or `messages` */
   sumOf(name) {
     if (this.#children.some((child) => !child.connected)) throw new Error('a process of the clients has ended');
     return this.#reports.reduce((sum, report) => sum + report[name], 0);
