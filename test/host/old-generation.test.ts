@@ -10,9 +10,9 @@ import { bufferFactor, canBuffersGrow, growthPercentage } from '../../node/host/
 const MEBIBYTE = 1024 * 1024;
 const urlOf = (path: string) => JSON.stringify(new URL(`../../node/${path}.ts`, import.meta.url).href);
 
-test('a small heap may grow by 24 MiB, a medium one may double, and a large one uses the default of V8', () => {
+test('a small heap may grow by 24 MiB, a medium one may double, and a large one may grow by half', () => {
   const percentages = [0, 4, 16, 24, 48, 49, 96, 97].map((mebibytes) => growthPercentage(mebibytes * MEBIBYTE));
-  assert.deepEqual(percentages, [600, 600, 150, 100, 50, 100, 100, 0]);
+  assert.deepEqual(percentages, [600, 600, 150, 100, 50, 100, 100, 50]);
 });
 
 for (const [what, room, growth] of [
