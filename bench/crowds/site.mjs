@@ -46,8 +46,10 @@ export class Site {
     } else if (this.#service !== 'amqp') {
       this.#rabbitPorts = await Promise.all(Array.from({ length: cluster.count }, findFreePort));
       const noPlainMqtt = this.#service === 'mqtts' ? ['mqtt.listeners.tcp=none'] : [];
+      // Warren replicates the queues of sessions by default.
+      const sessions = protocol === 'mqtt' && cluster.count > 1 ? ['mqtt.durable_queue_type=quorum'] : [];
       cluster.plugins = protocol === 'mqtt' ? ['rabbitmq_mqtt'] : [];
-      cluster.settingsByNode = this.#rabbitPorts.map((port) => [...tls, ...listenOn(port), ...noPlainMqtt]);
+      cluster.settingsByNode = this.#rabbitPorts.map((port) => [...tls, ...listenOn(port), ...noPlainMqtt, ...sessions]);
     }
     await cluster.start();
     for (const port of this.ports) await waitUntilListening(port);
