@@ -22,6 +22,8 @@ const runs: Readonly<Record<string, readonly [words: string, result: RegExp]>> =
   'failover.mjs': ['--only killed --rounds 1 --brokers warren', /another node \| [1-9]/],
   'fair-queues.mjs': ['--only wait --import 100 --seconds 1', /is killed \| [\d.,]+ ms/],
   'features.mjs': ['--brokers warren --scale 0.01 --warmup 0 --seconds 0.4', /queues: export \| [\d.]*[1-9]/],
+  'fleet-logins.mjs': ['--only passwords --devices 2', /passwords: time \| [\d.]*[1-9]/],
+  'fleet.mjs': ['--only backup --scale 0.01 --idle', /load: file \| [\d.]*[1-9]/],
   'job-platform.mjs': ['--only schedule --backlog 1000 --seconds 0.2 --rest 1', /ordinary jobs \| \d+ ms/],
   'light.mjs': [`--only quiet --rest 1 --brokers warren ${once}`, /RSS of the nodes at its end \| [1-9]/],
   'links.mjs': ['--rtt 2 --megabytes 1', /dialer to listener, MB\/s \| [\d.]*[1-9]/],

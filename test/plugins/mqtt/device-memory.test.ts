@@ -33,10 +33,10 @@ async function addDevice(port: number, name: string, publisher: RawMqttClient): 
   return socket;
 }
 
-/** Leaves out machine code, which grows whenever V8 compiles. */
+/** Leaves out machine code, bytecode and their tables, which grow whenever V8 compiles. */
 function retainedBytes(): number {
   garbageCollector().collectAll();
-  const spaces = getHeapSpaceStatistics().filter(({ space_name: name }) => !name.startsWith('code'));
+  const spaces = getHeapSpaceStatistics().filter(({ space_name: name }) => !/^(code|trusted)/.test(name));
   return spaces.reduce((sum, { space_used_size: bytes }) => sum + bytes, 0);
 }
 
