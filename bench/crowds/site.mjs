@@ -49,7 +49,12 @@ export class Site {
       // Warren replicates the queues of sessions by default.
       const sessions = protocol === 'mqtt' && cluster.count > 1 ? ['mqtt.durable_queue_type=quorum'] : [];
       cluster.plugins = protocol === 'mqtt' ? ['rabbitmq_mqtt'] : [];
-      cluster.settingsByNode = this.#rabbitPorts.map((port) => [...tls, ...listenOn(port), ...noPlainMqtt, ...sessions]);
+      cluster.settingsByNode = this.#rabbitPorts.map((port) => [
+        ...tls,
+        ...listenOn(port),
+        ...noPlainMqtt,
+        ...sessions,
+      ]);
     }
     await cluster.start();
     for (const port of this.ports) await waitUntilListening(port);
