@@ -15,7 +15,7 @@ import { RawMqttClient } from './support/client.ts';
 
 const NODE_COUNT = 3;
 const GROUP_SIZE = 300;
-const DEVICE_BYTES_MAX = 24_000;
+const DEVICE_BYTES_MAX = 23_700;
 
 /** Returns the socket of a device that has subscribed and acknowledged one message. It keeps nothing else. */
 async function addDevice(port: number, name: string, publisher: RawMqttClient): Promise<Socket> {
