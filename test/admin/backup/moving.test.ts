@@ -9,6 +9,9 @@ import { clientOf, control } from '../../clustered/support/local-cluster.ts';
 import { eventually } from '../../support/wait-for.ts';
 import { backup, circle, countOf, fill, numbers, QUORUM, savedTexts, startNode } from './support.ts';
 
+/** Makes a queue with 50 jobs too large to be read ahead of its turn. */
+const JOB_BYTES = 6000;
+
 const to = (queue: string, more = {}) => ({
   arguments: { 'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': queue, ...more },
 });
@@ -32,7 +35,7 @@ test('messages that move during a backup', async (context) => {
     await channel.assertQueue('work', to('wait'));
     await addLong(channel);
     await channel.assertQueue('wait', to('work', { 'x-message-ttl': 20 }));
-    await fill(channel, 'work', jobs(300));
+    await fill(channel, 'work', jobs(300), JOB_BYTES);
     const cycle = await circle(channel, 'work');
     const file = await backup(
       node,
@@ -71,7 +74,7 @@ test('messages that move during a backup', async (context) => {
       await channel.assertQueue('to');
       await addLong(channel);
       await channel.assertQueue('from', options);
-      await fill(channel, 'from', jobs(50));
+      await fill(channel, 'from', jobs(50), JOB_BYTES);
       const meanwhile = async () => {
         await act(channel, vhost);
         await eventually(50, () => countOf(channel, 'to'));
