@@ -96,6 +96,7 @@ const DEFAULT_TIMEOUTS = new Map([
   ['decommission', 'infinity'],
   ['delete_mqtt_sessions', 'infinity'],
   ['migrate', 'infinity'],
+  ['purge_queue', 'infinity'],
   ['rebalance', 'infinity'],
   ['restore', 'infinity'],
   ['upgrade', '600'],
