@@ -6,7 +6,7 @@
  *   entry   [bytes u32][flags u16][lane u8][epoch u32][position u48][previousGap u48][arrivedAt u48]
  *           [headBytes u32][inlineBodyBytes u32]
  *           flags:  [publisherId u48][sequence u48]  [expiresAt u48]  [expiration f64]  [priority u8]
- *                   [deliveryCount u32]  [failedCount u32]  [origin: lane u8, position u48, arrivedAt u48]
+ *                   [deliveryCount u32]  [failedCount u32]  [origin: lane u8, epoch u32, position u48, arrivedAt u48]
  *                   [deaths u8]  [sectionsBytes u32]  [bodyBytes u48]
  *           [exchange short string][routingKey short string]  [count u16 and as many short strings: extra keys]
  *           (of extra keys above 255 bytes: count u16, then length u32 and bytes of each)
@@ -53,7 +53,7 @@ const FLAG_SECTIONS = 8192;
 const FLAG_FAILED_COUNT = 16_384;
 /** It needs the feature `message_marks`. */
 const FLAG_ORIGIN = 32_768;
-const ORIGIN_BYTES = 13;
+const ORIGIN_BYTES = 17;
 const SHORT_KEY_BYTES_MAX = 255;
 
 /** A record or entry that is truncated, has another version, or contains impossible sizes. */
@@ -183,13 +183,16 @@ function writeOptional(target: Buffer, at: number, item: QueuedMessage, message:
   return at;
 }
 
-function writeOrigin(target: Buffer, at: number, { lane, position, arrivedAtMs }: Origin): number {
+function writeOrigin(target: Buffer, at: number, { lane, epoch, position, arrivedAtMs }: Origin): number {
   target[at] = lane;
-  return writeU48LE(target, writeU48LE(target, at + 1, position), arrivedAtMs);
+  writeU32LE(target, at + 1, epoch);
+  writeU48LE(target, at + 5, position);
+  return writeU48LE(target, at + 11, arrivedAtMs);
 }
 
 function readOrigin(record: Buffer, at: number): Origin {
-  return { lane: record[at]!, position: readU48LE(record, at + 1), arrivedAtMs: readU48LE(record, at + 7) };
+  const epoch = readU32LE(record, at + 1);
+  return { lane: record[at]!, epoch, position: readU48LE(record, at + 5), arrivedAtMs: readU48LE(record, at + 11) };
 }
 
 function hasLongKey(keys: readonly string[]): boolean {

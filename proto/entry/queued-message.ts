@@ -28,7 +28,7 @@ export const DEATH_REASONS = ['rejected', 'delivery_limit', 'expired', 'maxlen']
 export type DeathReason = (typeof DEATH_REASONS)[number];
 
 /** Where and when a queue has first stored a message. */
-export type Origin = Pick<QueuedMessage, 'lane' | 'position' | 'arrivedAtMs'>;
+export type Origin = Pick<QueuedMessage, 'lane' | 'epoch' | 'position' | 'arrivedAtMs'>;
 
 export class QueuedMessage {
   readonly epoch: number;
@@ -116,6 +116,19 @@ export class QueuedMessage {
     this.token = 0;
     this.older = null;
     this.newer = null;
+  }
+
+  /** Returns the same message in another object, which is in no list and no log, and is not marked as redelivered. */
+  copy(message = this.message): QueuedMessage {
+    const { epoch, position, lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs } = this;
+    const copy = new QueuedMessage(epoch, position, message, lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs);
+    copy.origin = this.origin;
+    copy.deliveryCount = this.deliveryCount;
+    copy.failedCount = this.failedCount;
+    copy.dueAtMs = this.dueAtMs;
+    copy.death = this.death;
+    copy.isRepeated = this.isRepeated;
+    return copy;
   }
 
   /** True if the message has a due time or a death. Only its return row stores these. */

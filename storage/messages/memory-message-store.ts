@@ -9,7 +9,7 @@ import { countBefore } from '../../proto/base/collections/binary-search.ts';
 import { invariant } from '../../proto/base/invariant.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../proto/base/time/turn-queue.ts';
 import { MESSAGE_OVERHEAD_BYTES, type Message } from '../../proto/entry/message.ts';
-import { QueuedMessage, StoreState } from '../../proto/entry/queued-message.ts';
+import { type QueuedMessage, StoreState } from '../../proto/entry/queued-message.ts';
 import { applyReturnRow, type ReturnPages, type ReturnRow, returnRowOf } from '../../proto/entry/return-row.ts';
 import type { LogBarrier, MessageStore, QueueLog, QueueLogListener, RecoveredQueue } from './message-store.ts';
 import { ReturnTable } from './return-table.ts';
@@ -158,14 +158,7 @@ class MemoryLane {
 const isKeptBefore = ({ item }: Kept, position: number): boolean => item.position < position;
 
 function copyOf({ item, message }: Kept): QueuedMessage {
-  const { epoch, position, lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs } = item;
-  const copy = new QueuedMessage(epoch, position, message, lane, isPersistent, bodyBytes, arrivedAtMs, expiresAtMs);
-  copy.deliveryCount = item.deliveryCount;
-  copy.failedCount = item.failedCount;
-  copy.origin = item.origin;
-  copy.dueAtMs = item.dueAtMs;
-  copy.death = item.death;
-  copy.isRepeated = item.isRepeated;
+  const copy = item.copy(message);
   copy.storeState = StoreState.stored;
   return copy;
 }

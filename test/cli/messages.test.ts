@@ -21,7 +21,7 @@ test('warrenctl peeks across pages, copies and deletes, and reports mistakes and
     [`copy_messages q --to-queue to --ids ${peeked[0].id},${peeked[2].id}`, true, /finished\t2\t0\t2\t0/],
     ['delete_messages q --body 999 --dry-run', true, /finished\t1\t0\t0\t0/],
     ['delete_messages q --body 999', true, /finished\t1\t0\t0\t1/],
-    ['delete_messages q --count 5000 --dry-run', true, /finished\t1199\t0\t0\t0\n.* --until \d+-\d+\.1200\.1199\n/],
+    ['delete_messages q --count 5000 --dry-run', true, /finished\t1199\t0\t0\t0\n.* --until \d+\.\d+\.1200\.1199\n/],
     ['delete_messages q --count 1 --until 0-0-0', false, /count again/],
     ['copy_messages q --to-queue to --count 1 --request-id r', true, /finished\t1\t0\t1\t0/],
     ['copy_messages q --to-queue to --count 1 --request-id r', true, /finished\t1\t0\t1\t0/],

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { backup, savedTexts } from '../admin/backup/support.ts';
 import { runSteps } from '../plugins/management/administration/steps.ts';
 import { testLists } from '../plugins/management/messages/lists.ts';
 import { testPromises } from '../plugins/management/messages/promises.ts';
@@ -14,7 +15,15 @@ test('each operation with a message in each list, through another node and after
   const [first, second, third] = await cluster.start();
   const api = new ApiClient(second!.ports.management!);
   const { channel } = await clientOf(context, third!);
-  await testLists(context, { api, channel }, { node: first!.nodeName, fail: () => cluster.end(first!, 'SIGKILL') });
+  await testLists(
+    context,
+    { api, channel },
+    {
+      node: first!.nodeName,
+      fail: () => cluster.end(first!, 'SIGKILL'),
+      backUp: async () => savedTexts(await backup(second!)),
+    },
+  );
 });
 
 test('actions do what they promise in a cluster', async (context) => {

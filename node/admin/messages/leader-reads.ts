@@ -57,8 +57,8 @@ export interface ScanQuestion {
   /** The end of the queue according to the first answer. Later messages are left out. Null in the first question. */
   readonly until: number | null;
   readonly selection: Selection;
-  /** True to search the whole queue for the ids, because their messages may have got new positions. */
-  readonly mayHaveMoved?: boolean;
+  /** True to search for the ids from `end` on, where their messages are if they have got new positions since a mark. */
+  readonly haveMoved?: boolean;
   /** Leaves out the messages that were first stored at or after this position. */
   readonly end?: number | undefined;
   readonly skipCount: number;
@@ -194,15 +194,16 @@ export class LeaderReads {
 }
 
 async function scan(queue: LocalQueue, question: ScanQuestion): Promise<ScanAnswer | null> {
-  const { selection, skipCount, countMax } = question;
+  const { selection, skipCount, countMax, haveMoved, end } = question;
   const { inspector } = queue;
   const until = question.until ?? inspector.nextPosition;
   const readyUntil = Math.min(until, inspector.readyEnd);
   const { waitingCount } = inspector;
   const isChosen = chooserOf(question);
-  const places = question.mayHaveMoved === true ? null : (selection.ids?.map(placeOf).sort(inspector.order) ?? null);
-  const from = firstFrom(queue, places, question.from);
-  const isSearch = hasFilter(selection) || question.mayHaveMoved === true || question.end !== undefined;
+  const places = haveMoved ? null : (selection.ids?.map(placeOf).sort(inspector.order) ?? null);
+  const { lane, position } = question.from;
+  const from = haveMoved ? { lane, position: Math.max(position, end!) } : firstFrom(queue, places, question.from);
+  const isSearch = hasFilter(selection) || end !== undefined;
   const count = isSearch ? SLICE_COUNT_MAX : Math.min(SLICE_COUNT_MAX, skipCount + countMax);
   const slice = from === null ? { messages: [], next: null } : await browse(queue, { from, until, countMax: count });
   if (slice === null) return null;
@@ -233,9 +234,12 @@ async function scan(queue: LocalQueue, question: ScanQuestion): Promise<ScanAnsw
   };
 }
 
-function chooserOf({ selection: { ids }, end = Infinity }: ScanQuestion): (item: QueuedMessage) => boolean {
+function chooserOf({ selection: { ids }, end = Infinity, haveMoved }: ScanQuestion): (item: QueuedMessage) => boolean {
   const identities = ids && new Set(ids.map(identityOf));
-  return (item) => (item.origin ?? item).position < end && identities?.has(identityOf(idOf(item))) !== false;
+  return (item) =>
+    (item.origin ?? item).position < end &&
+    (!haveMoved || item.position >= end) &&
+    identities?.has(identityOf(idOf(item))) !== false;
 }
 
 /** The backlog has no part in the time that this takes. */
@@ -383,7 +387,7 @@ async function purgeMarked(queue: LocalQueue, mark: Mark, countMax: number): Pro
   const { inspector } = queue;
   // A queue that has no other messages is purged as a whole, without reading it.
   const checkWhole = (count: number): Refusal | null => {
-    const hasLater = inspector.nextPosition > mark.end || queue.counters.lastPublishMs > mark.timeMs;
+    const hasLater = inspector.nextPosition > mark.end || queue.definition.epoch > mark.epoch;
     return hasLater || mark.ranges.length > 0 || count > countMax ? preconditionFailed('not the whole queue') : null;
   };
   const whole = await replyOf(queue, (sink) => queue.purge(sink, 0, checkWhole));

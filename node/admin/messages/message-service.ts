@@ -245,7 +245,7 @@ export class MessageService {
         throw preconditionFailed(`'${request.queue}' is a stream: expected a classic or quorum queue. ${remedy}`);
       }
       const target = request.target && new TransferTarget(session, broker.topology, survey, request.target);
-      return new Transfer(origin, request, source, target, broker);
+      return new Transfer(origin, request, source, target, broker.alarms);
     });
     const overtaking = repeatedIn(this.ownTransfers.list(), origin.id);
     if (overtaking !== null) return overtaking;

@@ -29,17 +29,19 @@ const GZIP_MAGIC = Buffer.from([0x1f, 0x8b]);
  * queue with the same name. A message that has got a new position has a new id, which ends with its first place.
  */
 export function idOf(item: QueuedMessage): string {
-  const { lane, position, epoch, origin } = item;
-  const id = `${lane}-${position}-${epoch}-${Math.floor((origin ?? item).arrivedAtMs).toString(36)}`;
+  const { lane, position, origin } = item;
+  const { epoch, arrivedAtMs } = origin ?? item;
+  const id = `${lane}-${position}-${epoch}-${Math.floor(arrivedAtMs).toString(36)}`;
   return origin === null ? id : `${id}-${origin.lane}-${origin.position}`;
 }
 
 /** @throws Refusal */
 export function placeOf(id: string): Place & { readonly origin: Origin } {
-  const match = /^(\d{1,3})-(\d{1,14})-\d{1,10}-([\da-z]{1,10})(?:-(\d{1,3})-(\d{1,14}))?$/.exec(id);
+  const match = /^(\d{1,3})-(\d{1,14})-(\d{1,10})-([\da-z]{1,10})(?:-(\d{1,3})-(\d{1,14}))?$/.exec(id);
   if (match === null) throw preconditionFailed(`message id '${id.slice(0, 50)}': expected an id from a peek`);
-  const [, lane, position, time, firstLane = lane, firstPosition = position] = match;
-  const origin = { lane: Number(firstLane), position: Number(firstPosition), arrivedAtMs: Number.parseInt(time!, 36) };
+  const [, lane, position, epoch, time, firstLane = lane, firstPosition = position] = match;
+  const arrivedAtMs = Number.parseInt(time!, 36);
+  const origin = { lane: Number(firstLane), epoch: Number(epoch), position: Number(firstPosition), arrivedAtMs };
   return { lane: Number(lane), position: Number(position), origin };
 }
 

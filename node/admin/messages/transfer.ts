@@ -9,7 +9,6 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import type { MessageTime } from '../../../proto/base/time/clock.ts';
 import { whenDecided } from '../../access/access.ts';
 import { Slices } from '../../base/slices.ts';
 import { within } from '../../base/within.ts';
@@ -17,8 +16,7 @@ import { count } from '../../base/words.ts';
 import type { AlarmBoard } from '../../broker/alarms/alarm-board.ts';
 import { Refusal } from '../../broker/base/refusal.ts';
 import type { Place } from '../../broker/queue/inspection/browser.ts';
-import { SCHEDULED_LANE } from '../../broker/queue/lanes/ready-lanes.ts';
-import { isMarked, MARGIN_MS, type Mark, markText, parseMark } from '../objects/mark.ts';
+import { isMarked, type Mark, markText, parseMark } from '../objects/mark.ts';
 import { CHUNK_BYTES, HEAD, RUNNING, type ScanAnswer, SLICE_COUNT_MAX } from './leader-reads.ts';
 import type { PeekedMessage, Selection, TransferRequest } from './message-operations.ts';
 import { hasFilter, identityOf, isEverything, placeOf } from './selection.ts';
@@ -38,7 +36,6 @@ export class Transfer {
   private readonly alarms: AlarmBoard;
   /** Null until the queue has answered. */
   private mark: Mark | null;
-  private readonly messageTime: MessageTime;
   /** The identities of the named messages that were found. */
   private readonly found = new Set<string>();
   private isCancelled = false;
@@ -49,7 +46,7 @@ export class Transfer {
     request: TransferRequest,
     source: SourceQueue,
     target: TransferTarget | null,
-    { alarms, messageTime }: { readonly alarms: AlarmBoard; readonly messageTime: MessageTime },
+    alarms: AlarmBoard,
   ) {
     const { queue, action, isDryRun } = request;
     const counts = { examined: 0, matched: 0, unroutable: 0, readdressed: 0, published: 0, removed: 0, targets: [] };
@@ -59,7 +56,6 @@ export class Transfer {
     this.source = source;
     this.target = target;
     this.alarms = alarms;
-    this.messageTime = messageTime;
   }
 
   cancel(): void {
@@ -88,13 +84,12 @@ export class Transfer {
   /** A message can return or become due behind the place that a round has reached. So further rounds look for missing ones. */
   private async runRounds(): Promise<'finished' | 'cancelled'> {
     const { status, found } = this;
-    const { selection, action, isDryRun } = this.request;
+    const { selection, action, isDryRun, until } = this.request;
     const expectedCount = this.mark?.count ?? 0;
     let state = await this.runRound(selection);
-    // A search reads the whole queue, so it is made only for messages that can get a new position.
-    const mayMove = (id: string) => this.source.definition.type === 'quorum' || placeOf(id).lane === SCHEDULED_LANE;
-    const ids = selection.ids?.filter((id) => !found.has(identityOf(id)) && mayMove(id)) ?? [];
-    if (state === 'finished' && ids.length > 0) state = await this.runRound({ ...selection, ids }, true);
+    const ids = selection.ids?.filter((id) => !found.has(identityOf(id))) ?? [];
+    if (state === 'finished' && until !== null && ids.length > 0)
+      state = await this.runRound({ ...selection, ids }, true);
     if (isDryRun || action === 'copy' || expectedCount > this.totalMax) return state;
     for (let before = -1; state === 'finished' && status.removed > before && status.removed < expectedCount;) {
       if (action === 'move' && status.removed < status.matched) break; // it would publish some messages twice
@@ -105,14 +100,14 @@ export class Transfer {
     return state;
   }
 
-  /** @param mayHaveMoved see `ScanQuestion` */
-  private async runRound(selection: Selection, mayHaveMoved = false): Promise<'finished' | 'cancelled'> {
+  /** @param haveMoved see `ScanQuestion` */
+  private async runRound(selection: Selection, haveMoved = false): Promise<'finished' | 'cancelled'> {
     const { status, totalMax } = this;
     const { isDryRun } = this.request;
     const rate = (isDryRun ? null : this.request.ratePerSecond) ?? Number.POSITIVE_INFINITY;
     const bodyBytesMax = isDryRun || this.target === null ? 0 : CHUNK_BYTES;
     const markedEnd = this.request.until === null ? undefined : this.mark?.end;
-    const question = { type: 'scan', selection, mayHaveMoved, end: markedEnd, skipCount: 0, bodyBytesMax } as const;
+    const question = { type: 'scan', selection, haveMoved, end: markedEnd, skipCount: 0, bodyBytesMax } as const;
     const ranges = new Map<number, Mark['ranges'][number]>();
     let until: number | null = null;
     let nextBatchMs = 0;
@@ -126,7 +121,7 @@ export class Transfer {
       const countsAll = isDryRun && this.target === null && this.mark === null && isEverything(selection);
       const isWhole = countsAll && answer.waitingCount <= totalMax;
       const end = isDryRun && !isWhole ? (answer.readyUntil ?? until) : until;
-      this.mark ??= { timeMs: this.messageTime.nowMs() + MARGIN_MS, end, count: Infinity, ranges: [] };
+      this.mark ??= { epoch: this.source.definition.epoch, end, count: Infinity, ranges: [] };
       if (isWhole) {
         status.matched = answer.waitingCount;
         break;
@@ -141,7 +136,7 @@ export class Transfer {
       status.matched += messages.length;
       if (this.target !== null) await this.publish(this.target, messages);
       else if (!isDryRun) await this.remove(messages.map(({ id }) => id));
-      if (isDryRun && !mayHaveMoved && status.matched === totalMax)
+      if (isDryRun && !haveMoved && status.matched === totalMax)
         this.mark = { ...this.mark, ranges: [...ranges.values()] };
       from = answer.next;
       nextBatchMs = startMs + (1000 * messages.length) / rate;

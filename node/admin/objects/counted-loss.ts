@@ -1,12 +1,14 @@
 /**
  * Counts the messages that a purge or a deletion destroys, and checks the caller's guard against that count. A preview
- * shows the same count.
+ * shows the same count, and returns its mark for the guard.
  */
 
+import { hash } from 'node:crypto';
 import { type QueueDefinition, rowKey } from '../../../cluster/metadata/definitions.ts';
 import type { MetadataView } from '../../../cluster/metadata-client.ts';
 import { removalRefusal } from '../../broker/queue/lifecycle/remove-conditions.ts';
 import { type ClusterSurvey, type Fields, sumOf } from './cluster-survey.ts';
+import { markText } from './mark.ts';
 import type { Destruction } from './queue-operations.ts';
 
 const COLUMNS = [
@@ -19,7 +21,6 @@ const COLUMNS = [
   'consumers',
   'total_published',
   'messages_scheduled',
-  'last_publish_at',
   'next_position',
 ];
 
@@ -31,6 +32,8 @@ export interface Loss {
   readonly count: number;
   /** The number of queues whose leader cannot count. */
   readonly unknownCount: number;
+  /** A deletion leaves no message, so its mark only has to change with each arrival and each new leader. */
+  readonly mark: string;
 }
 
 /** @throws UnmetCondition */
@@ -51,7 +54,12 @@ export async function countLoss(view: MetadataView, survey: ClusterSurvey, step:
   const isPurge = step.type === 'purge-queue';
   const unknownCount = rows.filter((row) => row['state'] === 'down' || row['total_published'] === null).length;
   const count = isPurge ? counts.ready + deadLetters : sumOf(rows, 'messages') + sumOf(rows, 'messages_dlx_stranded');
-  return { queues, rows, count, unknownCount };
+  const leaders = queues.map(({ id, epoch, leader }) => [id, epoch, view.get('nodes', leader)?.incarnation]);
+  const mark =
+    isPurge && queues[0] !== undefined
+      ? markText(queues[0], { epoch: queues[0].epoch, end: ofFirst('next_position'), count, ranges: [] })
+      : hash('sha256', JSON.stringify([sumOf(rows, 'total_published'), leaders])).slice(0, 16);
+  return { queues, rows, count, unknownCount, mark };
 }
 
 /** Returns why the guard forbids the loss, or null. */

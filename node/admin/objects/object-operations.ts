@@ -14,7 +14,6 @@ import type { CopiedVhosts } from '../../broker/topology/copied-vhost.ts';
 import type { LossGuard } from '../actor.ts';
 import { ClusterSurvey } from './cluster-survey.ts';
 import { countLoss, guardProblem, type Loss } from './counted-loss.ts';
-import { parseTime } from './mark.ts';
 import type { ObjectParts } from './object-parts.ts';
 import { byVhostAndName } from './order.ts';
 import type { Destruction } from './queue-operations.ts';
@@ -96,18 +95,14 @@ export class ObjectOperations {
   /** Returns the loss that a guard allows, or null without a guard. @throws AdminRefusal changed */
   async checkLoss(step: Destruction, { countMax, until }: LossGuard): Promise<Loss | null> {
     if (countMax === null && until === null) return null;
-    if (until !== null && !hasFeature(this.declared, 'message_marks'))
+    const isMarkedPurge = until !== null && step.type === 'purge-queue';
+    if (isMarkedPurge && !hasFeature(this.declared, 'message_marks'))
       throw new AdminRefusal('changed', `until ${needsFeature('message_marks')}`);
     const loss = await countLoss(this.declared, this.survey(), step);
     if (loss.unknownCount > 0)
       throw new AdminRefusal('changed', 'the messages cannot be counted, because their node is down');
-    if (until !== null && step.type === 'purge-queue') return loss; // only the leader can count the marked messages
-    const timeMs = until === null ? Infinity : parseTime(until);
-    const problem = guardProblem(
-      loss.count,
-      countMax,
-      loss.rows.some((row) => Number(row['last_publish_at']) > timeMs),
-    );
+    if (isMarkedPurge) return loss; // only the leader can count the marked messages
+    const problem = guardProblem(loss.count, countMax, until !== null && until !== loss.mark);
     if (problem !== null) throw new AdminRefusal('changed', problem);
     return loss;
   }

@@ -11,13 +11,7 @@ export interface ObjectParts {
   readonly metadata: MetadataClient;
   readonly broker: Pick<
     Broker,
-    | 'topology'
-    | 'connections'
-    | 'nextConnectionId'
-    | 'openDeclaringSession'
-    | 'copiedVhosts'
-    | 'judgeReaders'
-    | 'messageTime'
+    'topology' | 'connections' | 'nextConnectionId' | 'openDeclaringSession' | 'copiedVhosts' | 'judgeReaders'
   >;
   readonly finder: QueueFinder;
   readonly rows: LocalTables;

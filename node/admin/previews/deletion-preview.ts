@@ -18,7 +18,6 @@ import type { Dependent } from '../explain/finding-types.ts';
 import { type Fields, sumOf } from '../objects/cluster-survey.ts';
 import { countLoss, endingExchanges, type Loss } from '../objects/counted-loss.ts';
 import { queuesEndingWith } from '../objects/ended-clients.ts';
-import { MARGIN_MS, markText, separatingTime } from '../objects/mark.ts';
 import type { ObjectOperations } from '../objects/object-operations.ts';
 import type { Destruction } from '../objects/queue-operations.ts';
 import type { ParameterKey } from '../parameters/stored-parameters.ts';
@@ -228,21 +227,16 @@ function localVhostOf({ source }: TaskStatus): string | null {
 }
 
 /** Counts as the guard does. Without a complete count, the outcome has no mark. */
-async function counted(step: Destruction, { before, survey, objects }: DeletionContext) {
-  const { messageTime } = objects.parts.broker;
-  const time = step.type === 'purge-queue' ? null : await separatingTime(messageTime);
+async function counted(step: Destruction, { before, survey }: Comparison) {
   const loss = await countLoss(before, survey, step);
-  const [timeMs, end] = [messageTime.nowMs() + MARGIN_MS, sumOf(loss.rows, 'next_position')];
-  const mark = String(
-    time ?? loss.queues.map((queue) => markText(queue, { timeMs, end, count: loss.count, ranges: [] })),
-  );
+  const hasMark = hasFeature(before, step.type === 'purge-queue' ? 'message_marks' : 'guarded_positions');
   const isKnown = loss.unknownCount === 0;
   const unknown = `The messages of ${count(loss.unknownCount, 'unavailable queue')} cannot be counted.`;
   const outcomeOf = (summary: string, effects: Outcome['effects']): Outcome => ({
     summary,
     effects: [!isKnown && problem('unknown', unknown), ...effects],
     dropped_messages: loss.count,
-    ...(isKnown && { until: hasFeature(before, 'message_marks') ? mark : null }),
+    ...(isKnown && { until: hasMark ? loss.mark : null }),
   });
   return { loss, messages: `${isKnown ? '' : 'At least '}${count(loss.count, 'message')}`, outcomeOf };
 }

@@ -233,7 +233,6 @@ export const queueColumns: ColumnSet<QueueRow> = {
     sync_messages: syncMessagesOf,
     sync_stopped: (row) => row.replicas?.isSyncStopped ?? null,
     total_published: total((counters) => counters.publish),
-    last_publish_at: total((counters) => counters.lastPublishMs),
     next_position: ({ queue }) => ledQueueOf(queue)?.inspector.readyEnd ?? null,
     total_returned: total((counters) => counters.returned),
     total_acknowledged: total(acknowledged),

@@ -13,8 +13,6 @@ export class QueueCounters {
   ack = 0;
   /** Deliveries that have ended without an acknowledgement. */
   returned = 0;
-  /** The `MessageTime` of the last publish, or of the leader's start. */
-  lastPublishMs = 0;
   confirm = 0;
   expired = 0;
   deadLettered = 0;

@@ -117,7 +117,6 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     this.id = definition.id;
     this.definition = definition;
     this.context = context;
-    this.counters.lastPublishMs = context.messageTime.nowMs();
     const { deliveryBound, clock } = context;
     this.boundPlanner = deliveryBound === undefined ? null : new BoundPlanner(this, deliveryBound, clock.monotonicMs());
     this.contents = new Contents(this, definition, policy, context, typeRules, this.boundPlanner);
@@ -296,7 +295,6 @@ export class LocalQueue implements LedQueue, ContentsOwner, LifetimeQueue, Timed
     if (this.admit !== null && !message.isRestored && !this.admit(message)) return PublishOutcome.rejected;
     if (!this.isDirty) this.wake();
     this.counters.publish++;
-    this.counters.lastPublishMs = this.contents.timeMs;
     const outcome = this.contents.intake.publish(message, sink, token);
     if (outcome === PublishOutcome.rejected) {
       queueInvariant(this, canRefusePublishes(this.settings), '`canRefusePublishes` names each reason for a refusal');

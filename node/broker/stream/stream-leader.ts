@@ -96,7 +96,6 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
 
   constructor(definition: QueueDefinition, policy: EffectivePolicy, context: QueueContext, writer: LogWriter) {
     this.id = definition.id;
-    this.counters.lastPublishMs = context.messageTime.nowMs();
     this.definition = definition;
     // The policies of queues do not apply.
     this.settings = effectiveSettings(definition, null);
@@ -227,7 +226,6 @@ export class StreamLeader implements Upstream, CommitListener, DeadlineItem {
         : this.content.append(batch, publisherId, sequence, clock.wallMs(), messageTime.nowMs());
       this.checkpoint();
       this.counters.publish += count;
-      this.counters.lastPublishMs = messageTime.nowMs();
       this.afterCommit(() => {
         this.counters.confirm += count;
         sink.onPublished(this, token, PublishOutcome.accepted);

@@ -82,7 +82,14 @@ const items = fc
     deliveryCount: fc.nat({ max: 3 }),
     isRedelivered: fc.boolean(),
     isRepeated: fc.boolean(),
-    origin: fc.option(fc.record({ lane: fc.nat({ max: 255 }), position: number48, arrivedAtMs: number48 })),
+    origin: fc.option(
+      fc.record({
+        lane: fc.nat({ max: 255 }),
+        epoch: fc.nat({ max: 2 ** 32 - 1 }),
+        position: number48,
+        arrivedAtMs: number48,
+      }),
+    ),
     gap: number48,
   })
   .map(({ message, gap, deliveryCount, isRedelivered, isRepeated, ...place }) => {

@@ -3,7 +3,7 @@
  * only on disk is read first, and stays in transit meanwhile.
  */
 import type { Message } from '../../../../proto/entry/message.ts';
-import { QueuedMessage, StoreState } from '../../../../proto/entry/queued-message.ts';
+import { type Origin, QueuedMessage, StoreState } from '../../../../proto/entry/queued-message.ts';
 import type { QueueLog } from '../../../../storage/messages/message-store.ts';
 import type { ContentsOwner } from '../contents-owner.ts';
 import type { QueueContext } from '../context.ts';
@@ -97,9 +97,7 @@ export class Copies {
     copy.isRedelivered = item.isRedelivered;
     copy.isRepeated = item.isRepeated;
     copy.dueAtMs = item.dueAtMs;
-    if (this.cluster.hasFeature('message_marks')) {
-      copy.origin = item.origin ?? { lane: item.lane, position: item.position, arrivedAtMs: item.arrivedAtMs };
-    }
+    if (this.cluster.hasFeature('message_marks')) copy.origin = item.origin ?? originOf(item);
     return copy;
   }
 
@@ -117,4 +115,8 @@ export class Copies {
     intake.pendingConfirms.replace(item, copy);
     if (item.storeState !== StoreState.none) log.settle(item, copy);
   }
+}
+
+function originOf({ lane, epoch, position, arrivedAtMs }: QueuedMessage): Origin {
+  return { lane, epoch, position, arrivedAtMs };
 }

@@ -6,7 +6,7 @@
  * The messages are passed in slices, so a backlog on disk needs no additional memory.
  */
 import type { Carry } from '../../../../cluster/replicas/copies/leaderships.ts';
-import { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
+import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
 import type { QueueLog } from '../../../../storage/messages/message-store.ts';
 import { byPosition } from '../collections/ordered-ring.ts';
 import type { Contents } from '../contents/contents.ts';
@@ -79,14 +79,7 @@ function read(
 }
 
 function copyOf(item: QueuedMessage): QueuedMessage {
-  const { epoch, position, message, lane, bodyBytes, arrivedAtMs, expiresAtMs } = item;
-  const copy = new QueuedMessage(epoch, position, message, lane, false, bodyBytes, arrivedAtMs, expiresAtMs);
-  copy.deliveryCount = item.deliveryCount;
-  copy.failedCount = item.failedCount;
-  copy.origin = item.origin;
-  copy.dueAtMs = item.dueAtMs;
-  copy.death = item.death;
+  const copy = item.copy();
   copy.isRedelivered = item.isRedelivered;
-  copy.isRepeated = item.isRepeated;
   return copy;
 }

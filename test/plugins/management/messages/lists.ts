@@ -14,26 +14,33 @@ const HOUR_MS = 3_600_000;
 /** Usually enough for the previews. The results are the same if they take longer. */
 const DUE_MS = 2500;
 const ARGUMENTS = {
-  'x-queue-type': 'quorum',
   'x-delayed-retry-type': 'all',
   'x-delayed-retry-min': HOUR_MS,
   'x-dead-letter-exchange': 'missing',
 };
 const MARKED = ['due', 'ready', 'retry', 'returned', 'scheduled'];
 const LATER = ['later', 'later due', 'later scheduled'];
-const OPERATIONS = ['purge', 'delete', 'move', 'copy', 'remove'] as const;
+/** Each has a queue of its name. `convert` is a classic queue of transient messages, which gets mirrors before the failure. */
+const OPERATIONS = ['purge', 'delete', 'move', 'copy', 'remove', 'convert'] as const;
+
+interface Leader {
+  readonly node: string;
+  fail(): Promise<unknown>;
+  /** Returns the bodies in a backup of all queues. */
+  backUp(): Promise<string[]>;
+}
 
 export async function testLists(
   context: TestContext,
   { api, channel }: Pick<Scene, 'api' | 'channel'>,
-  leader: { readonly node: string; fail(): Promise<unknown> } | null = null,
+  leader: Leader | null = null,
 ): Promise<void> {
   const path = (queue: string) => `queues/%2F/${queue}`;
   const texts = async (queue: string) => (await peekTexts(api, queue)).sort();
   const schedule = (queue: string, text: string, atMs: number) =>
     fill(channel, queue, [text], () => ({ headers: { 'x-opt-delivery-time': atMs } }));
   const take = async (queue: string, text: string) => {
-    await fill(channel, queue, [text]);
+    await fill(channel, queue, [text], () => ({}));
     return (await channel.get(queue)) as GetMessage;
   };
   const expectCounts = (queue: string, [ready, delayed, scheduled, unacknowledged, dlx]: readonly number[]) => {
@@ -44,17 +51,23 @@ export async function testLists(
       return Object.fromEntries(Object.keys(expected).map((key) => [key, json[key]]));
     });
   };
+  const actionOf = (queue: string) => (queue === 'convert' ? 'move' : queue);
   const requestOf = (queue: string) => (queue === 'delete' ? { count: 100 } : { target: { queue: `${queue}.target` } });
 
   const returning = new Map<string, GetMessage>();
   for (const queue of OPERATIONS) {
-    await api.ok('PUT', `/api/${path(queue)}`, { arguments: ARGUMENTS, ...(leader && { node: leader.node }) });
+    const values = { ...ARGUMENTS, 'x-queue-type': queue === 'convert' ? 'classic' : 'quorum' };
+    await api.ok('PUT', `/api/${path(queue)}`, {
+      durable: true,
+      arguments: values,
+      ...(leader && { node: leader.node }),
+    });
     await channel.assertQueue(`${queue}.target`);
     channel.reject(await take(queue, 'stranded'), false);
     channel.nack(await take(queue, 'retry'));
     await take(queue, 'running');
     returning.set(queue, await take(queue, 'returned'));
-    await fill(channel, queue, ['ready']);
+    await fill(channel, queue, ['ready'], () => ({}));
     await schedule(queue, 'scheduled', Date.now() + HOUR_MS);
     await expectCounts(queue, [1, 2, 1, 2, 1]);
   }
@@ -66,7 +79,7 @@ export async function testLists(
       const preview = (end: string) => api.ok('GET', `/api/preview/${path(queue)}${end}?delete=true`);
       if (queue === 'purge' || queue === 'remove')
         previews.set(queue, await preview(queue === 'purge' ? '/contents' : ''));
-      else previews.set(queue, await transfer(api, queue, queue, { ...requestOf(queue), dry_run: true }));
+      else previews.set(queue, await transfer(api, actionOf(queue), queue, { ...requestOf(queue), dry_run: true }));
     }),
   );
   for (const queue of OPERATIONS) {
@@ -76,7 +89,17 @@ export async function testLists(
     await schedule(queue, 'later scheduled', Date.now() + HOUR_MS);
   }
   for (const queue of OPERATIONS) await expectCounts(queue, [4, 4, 2, 1, 1]);
-  await leader?.fail();
+  if (leader !== null) {
+    await api.ok('PUT', '/api/policies/%2F/ha', {
+      pattern: '^convert$',
+      definition: { 'ha-mode': 'all', 'ha-sync-mode': 'automatic' },
+    });
+    await eventually(
+      2,
+      async () => (await api.request('GET', `/api/${path('convert')}`)).json.synchronised_slave_nodes?.length,
+    );
+    await leader.fail();
+  }
   for (const queue of OPERATIONS) {
     await eventually(true, async () => (await api.request('GET', `/api/${path(queue)}`)).json.node !== leader?.node);
     await expectCounts(queue, [4, 4, 2, 1, 1]);
@@ -95,6 +118,15 @@ export async function testLists(
     );
   });
 
+  if (leader !== null) {
+    await context.test('a backup', async () => {
+      // A backup has no transient messages, and no letters without a route.
+      const saved = (queue: string) => (queue === 'convert' ? ['later'] : [...MARKED, ...LATER, 'running']);
+      const expected = OPERATIONS.flatMap(saved);
+      assert.deepEqual((await leader.backUp()).sort(), expected.sort());
+    });
+  }
+
   await context.test('a purge', async () => {
     const { dropped_messages: count, until } = previews.get('purge');
     assert.equal(count, 5);
@@ -103,10 +135,10 @@ export async function testLists(
     await expectCounts('purge', [2, 1, 1, 1, 0]);
   });
 
-  for (const action of ['delete', 'move', 'copy']) {
+  for (const action of ['delete', 'move', 'copy', 'convert']) {
     await context.test(`a transfer: ${action}`, async () => {
       const { matched: counted, until } = previews.get(action);
-      const { state, matched, reason } = await transfer(api, action, action, { ...requestOf(action), until });
+      const { state, matched, reason } = await transfer(api, actionOf(action), action, { ...requestOf(action), until });
       assert.deepEqual(
         [counted, state, matched, reason],
         [6, 'finished', 5, 'clients still hold 1 unacknowledged message'],

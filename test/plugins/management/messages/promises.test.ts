@@ -1,9 +1,10 @@
 /** The cases of `promises.ts` on one node, and a publisher that takes the room of a move at the worst moment. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Broker } from '../../../../node/broker/broker.ts';
 import { testLists } from './lists.ts';
 import { testPromises } from './promises.ts';
-import { fill, numbers, peekTexts, startWithChannel, transfer } from './support.ts';
+import { fill, messagesPath, numbers, peekTexts, startWithChannel, transfer } from './support.ts';
 
 test('actions do what they promise', async (context) => {
   const started = await startWithChannel(context);
@@ -12,6 +13,44 @@ test('actions do what they promise', async (context) => {
 
 test('each operation with a message in each list', async (context) => {
   await testLists(context, await startWithChannel(context));
+});
+
+test('a mark does not depend on the time, which can differ between two nodes and can step back', async (context) => {
+  const { api, admin, channel } = await startWithChannel(context);
+  const { messageTime } = admin.objects.parts.broker as Broker;
+  const nowMs = messageTime.nowMs.bind(messageTime);
+  let aheadMs = 60_000;
+  context.mock.method(messageTime, 'nowMs', () => nowMs() + aheadMs);
+  const markOf = async (path: string) => (await api.ok('GET', `/api/preview/queues/%2F/${path}?delete=true`)).until;
+  for (const name of ['deleted', 'purged', 'moved', 'target']) await channel.assertQueue(name);
+  for (const name of ['deleted', 'purged', 'moved']) await fill(channel, name, numbers(2));
+  const ofDeletion = await markOf('deleted');
+  aheadMs = 0;
+  const ofPurge = await markOf('purged/contents');
+  for (const name of ['deleted', 'purged']) await fill(channel, name, ['later']);
+  await api.ok('DELETE', `/api/queues/%2F/purged/contents?until=${ofPurge}`);
+  assert.deepEqual(
+    {
+      deletion: (await api.request('DELETE', `/api/queues/%2F/deleted?until=${ofDeletion}`)).status,
+      purged: await peekTexts(api, 'purged'),
+      moved: (await transfer(api, 'move', 'moved', { target: { queue: 'target' } })).removed,
+    },
+    { deletion: 412, purged: ['later'], moved: 2 },
+  );
+});
+
+test('a transfer does not read the backlog for a selected message that has left', async (context) => {
+  const { api, channel } = await startWithChannel(context);
+  await channel.assertQueue('q', { arguments: { 'x-queue-type': 'quorum' } });
+  await fill(channel, 'q', numbers(5000));
+  const ids = [(await api.ok('GET', `${messagesPath('q')}?count=1`)).items[0].id];
+  const { until } = await transfer(api, 'delete', 'q', { ids, dry_run: true });
+  await channel.get('q', { noAck: true });
+  for (const request of [{ ids }, { ids, until }]) {
+    const { state, removed, examined } = await transfer(api, 'delete', 'q', request);
+    assert.deepEqual([state, removed], ['finished', 0]);
+    assert.ok(examined < 5000 / 2, `${examined} messages were read`);
+  }
 });
 
 test('a copy that a full queue refuses is no dead letter, and is counted for the queues that keep it', async (context) => {
