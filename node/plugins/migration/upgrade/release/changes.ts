@@ -22,7 +22,9 @@ export const UNSEEN_CHANGES: readonly string[] = [
   'Setting dead-letter-strategy to at-most-once also drops the dead letters that already wait. Let them arrive first.',
   "An administrator's GET of one exchange, policy or parameter includes its secrets. Do not publish such responses.",
   'Static shovels are not listed here. The changes for shovels apply to them too.',
-  'If your scripts use list_message_groups --limit, move messages within one queue, or read x-queue-type over HTTP, see the changelog.',
+  'revoke_login and delete_user publish the wills of MQTT clients. To prevent that, run delete_mqtt_sessions --user first.',
+  'An operation with --until also takes messages that were unacknowledged at its dry run and have returned. Marks of 0.17.0 are refused.',
+  'If your scripts use close_connection or list_message_groups --limit, move messages within one queue, or read x-queue-type over HTTP, see the changelog.',
 ];
 
 export async function changesOf(objects: Objects, settings: Settings): Promise<readonly Finding[]> {
