@@ -206,6 +206,22 @@ test('a will is dropped if its permission is withdrawn while the client is conne
   assert.deepEqual(await receiveTexts(watcher, 1), ['later']);
 });
 
+test('revoking or deleting a user does not publish a will whose permission was withdrawn before', async () => {
+  const watcher = await subscriberOf(port, 'door/#');
+  for (const withdraw of [() => admin.logins.revoke('thief'), () => api.ok('DELETE', '/api/users/thief')]) {
+    const login = await userWith(api, 'thief', '.*');
+    const connect = (id: string) => connect5(port, { ...login, clientId: id, will: willOf(`door/${id}`, id) });
+    const clients = [await connect('open'), await connect('state')];
+    await userWith(api, 'thief', '^door.state$');
+    await withdraw();
+    for (const client of clients) await client.closed();
+    // A CONNECT follows the will of its client id.
+    for (const clientId of ['open', 'state']) await connect5(port, { clientId });
+    await publishAll(port, 'door/later', 'later');
+    assert.deepEqual(await receiveTexts(watcher, 2), ['state', 'later']);
+  }
+});
+
 test('a client can reconnect while its previous SUBSCRIBE waits for a queue', async (t) => {
   let isWaiting = false;
   const createSilent: typeof createQueue = (...parts) =>

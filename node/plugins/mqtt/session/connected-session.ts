@@ -10,7 +10,6 @@ import { subscriberOf } from '../../../../cluster/metadata/subscription-queue.ts
 import { whenDecided } from '../../../access/access.ts';
 import { isLoginOf } from '../../../access/user-names.ts';
 import { Refusal } from '../../../broker/base/refusal.ts';
-import type { Identity } from '../../../broker/front-end/session.ts';
 import { checkPermission } from '../../../broker/publishing/permissions.ts';
 import { bindingRefusal } from '../../../broker/sessions/queue-rights.ts';
 import type { SessionClient, SessionEnding, SessionRequest, SubscriptionRequest } from '../interfaces/sessions.ts';
@@ -29,6 +28,7 @@ import {
   storedExpiry,
   takenOver,
 } from './records.ts';
+import type { Revocations } from './revocations.ts';
 import { Subscriber } from './subscriber.ts';
 import { checkReadable, checkSubscription, type Subscription, storedSubscriptions } from './subscription.ts';
 import { SubscriptionTable } from './subscription-table.ts';
@@ -42,8 +42,7 @@ export interface SessionServices extends SessionsContext {
   readonly locks: Locks;
   readonly takeover: Takeover;
   readonly offline: OfflineSessions;
-  /** The connections whose login was revoked. */
-  readonly revoked: WeakSet<Identity>;
+  readonly revocations: Revocations;
 }
 
 /** Calls for different filters may overlap. `close` may be called while they are pending. */
@@ -249,7 +248,7 @@ export class ConnectedSession {
       );
     }
     const { identity } = this.request.broker;
-    const will = isWillDue ? await willLeftBy(services, identity, record, services.revoked.has(identity)) : null;
+    const will = isWillDue ? await willLeftBy(services, services.revocations, identity, record) : null;
     await services.offline.save(key, { ...record, will, expirySeconds: storedExpiry(expirySeconds) });
   }
 }

@@ -5,12 +5,12 @@
 import { type BindingDefinition, type Change, rowKey } from '../../../../cluster/metadata/definitions.ts';
 import { subscriberOf } from '../../../../cluster/metadata/subscription-queue.ts';
 import type { MetadataListener } from '../../../../cluster/metadata-client.ts';
-import { isLoginOf } from '../../../access/user-names.ts';
 import type { SessionClient, SessionRequest } from '../interfaces/sessions.ts';
 import { ConnectedSession, type SessionServices } from './connected-session.ts';
 import { type SessionsContext, waitAtMost } from './context.ts';
 import { Locks } from './locks.ts';
 import { OfflineSessions } from './offline-sessions.ts';
+import { Revocations } from './revocations.ts';
 import { Takeover } from './takeover.ts';
 import { hastenWills } from './will.ts';
 
@@ -26,7 +26,7 @@ export class NodeSessions implements MetadataListener {
     const locks = new Locks();
     const offline = new OfflineSessions(context, locks);
     const takeover = new Takeover(context, locks, (key) => void offline.withdrawWill(key));
-    this.services = { ...context, locks, takeover, offline, revoked: new WeakSet() };
+    this.services = { ...context, locks, takeover, offline, revocations: new Revocations(context) };
   }
 
   start(): void {
@@ -56,8 +56,7 @@ export class NodeSessions implements MetadataListener {
 
   /** Makes the wills of a user due as soon as its connections have closed. Call it before closing them. */
   onRevoked(user: string): Promise<void> {
-    const { broker, revoked } = this.services;
-    for (const { identity } of broker.connections.all()) if (isLoginOf(user, identity)) revoked.add(identity);
+    this.services.revocations.onRevoked(user);
     return hastenWills(this.services, user);
   }
 
@@ -73,6 +72,7 @@ export class NodeSessions implements MetadataListener {
         if (key === nodeId && before?.isUp === false) takeover.announceAll();
         void offline.scheduleAll();
       } else if (table === 'users' && after === null) {
+        this.services.revocations.onDeleted(key, changes);
         queueMicrotask(() => void hastenWills(this.services, key));
       } else if (table === 'bindings' && before !== null && after === null) {
         this.onUnbound(before);

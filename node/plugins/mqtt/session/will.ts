@@ -15,6 +15,7 @@ import { replyTo } from '../../../network/consuming/ask-queue.ts';
 import { messageOf } from '../mapping/to-message.ts';
 import { stamped } from '../publishing/stamped.ts';
 import { ATTEMPTS_MAX, propose, type SessionsContext, waitAtMost } from './context.ts';
+import type { Revocations } from './revocations.ts';
 
 /** After this time, a will may be withdrawn. An unavailable subscriber must not keep the client from reconnecting. */
 const CONFIRM_WAIT_MS = 5000;
@@ -37,26 +38,24 @@ export function storedWillOf({ topic, qos, isRetain, properties, payload }: Will
   };
 }
 
-/**
- * Returns the will of a connection that has ended without DISCONNECT. If its login was revoked or its user deleted, the
- * will has no delay, and needs no permission.
- */
+/** Returns the will of a connection that has ended without DISCONNECT, or null if it has lost its permission. */
 export async function willLeftBy(
   context: SessionsContext,
+  revocations: Revocations,
   identity: Identity,
   record: MqttSessionRecord,
-  isRevoked: boolean,
 ): Promise<StoredWill | null> {
   const { will } = record;
-  const isDeleted = identity.rights.isExternal !== true && context.metadata.view.get('users', identity.user) === null;
-  if (isRevoked || isDeleted) return will && { ...will, delaySeconds: 0 };
-  return (await isWillAllowed(context, identity, record)) ? will : null;
+  if (will === null) return null;
+  const rights = revocations.lastRightsOf(identity);
+  if (rights !== null && !(await isWillAllowed(context, rights, record))) return null;
+  return revocations.has(identity) ? { ...will, delaySeconds: 0 } : will;
 }
 
 /** Returns false if the permission was withdrawn since CONNECT. An expired token or an outage does not withdraw it. */
 async function isWillAllowed(
   { broker, mapping, exchange }: SessionsContext,
-  { rights }: Identity,
+  rights: Rights,
   { vhost, clientId, will }: MqttSessionRecord,
 ): Promise<boolean> {
   const key = will === null ? null : mapping.routingKeyOf(will.topic);
