@@ -20,6 +20,8 @@ export interface ClientEvent {
   readonly reason: string;
   /** The topic filter of a subscription, and otherwise the name of the connection, or ''. */
   readonly subject: string;
+  /** The user of the connection that `subject` names, or null. */
+  readonly user: string | null;
 }
 
 export class ClientHistory {
@@ -37,12 +39,19 @@ export class ClientHistory {
     this.bytesMax = bytesMax;
   }
 
-  add(vhost: string, clientId: string, kind: ClientEvent['kind'], reason: string, subject = ''): void {
+  add(
+    vhost: string,
+    clientId: string,
+    kind: ClientEvent['kind'],
+    reason: string,
+    subject = '',
+    user: string | null = null,
+  ): void {
     if (kind === 'taken-over') this.takeoverCount++;
     const key = rowKey(vhost, clientId);
     const known = this.take(key);
     const outdated = known.filter((event) => event.kind === kind).at(-EVENTS_PER_KIND_MAX);
-    const added = { kind, atMs: this.time.nowMs(), reason: shortened(reason), subject: shortened(subject) };
+    const added = { kind, atMs: this.time.nowMs(), reason: shortened(reason), subject: shortened(subject), user };
     const events = known.filter((event) => event !== outdated).concat(added);
     this.events.set(key, events);
     this.bytes += bytesOf(key, events);

@@ -127,7 +127,9 @@ test('a deletion is refused without a criterion, with a wrong one, or if it woul
   const { ids, leave, api: own } = await tenant('guards');
   await leave('a');
   await leave('b');
-  for (const options of ['', ' --user=', ' --state away', ' --offline-for 7', ' --state connected --offline-for 1d'])
+  const mistyped = [' --state offline --ofline-for 7d', ' --state offline --queue a', ' --state offline a'];
+  const invalid = ['', ' --user=', ' --state away', ' --offline-for 7', ' --state connected --offline-for 1d'];
+  for (const options of [...invalid, ...mistyped])
     assert.equal((await control(`-p guards delete_mqtt_sessions${options}`)).code, 64, options);
   for (const [query, status] of Object.entries({
     '': 400,
@@ -144,6 +146,22 @@ test('a deletion is refused without a criterion, with a wrong one, or if it woul
   assert.deepEqual(await ids(), ['b']);
 });
 
+test('a session is kept if its client returns between the selection and the deletion', async () => {
+  const { login, leave, ids } = await tenant('returning');
+  for (const id of ['back', 'away']) await leave(id, 31 * DAY_MS);
+  const { metadata } = node.parts;
+  const { propose } = metadata;
+  let returned: Promise<unknown> | undefined;
+  metadata.propose = async (command) => {
+    if (command.type === 'end-mqtt-session' && command.vhost === 'returning')
+      await (returned ??= connect5(port, { ...login, ...persistent('back') }));
+    return propose.call(metadata, command);
+  };
+  const { sessions, kept } = await api.ok('DELETE', '/api/mqtt/sessions/returning?offline_for=30d');
+  metadata.propose = propose;
+  assert.deepEqual([sessions, kept, await ids()], [1, 1, ['back']]);
+});
+
 test('a tenant sees only the sessions of its vhosts, and only its own addresses', async () => {
   const [one, other] = [await tenant('one'), await tenant('other')];
   await other.leave('foreign');
@@ -158,6 +176,29 @@ test('a tenant sees only the sessions of its vhosts, and only its own addresses'
   assert.match(await explained('own'), /127\.0\.0\.1/);
   assert.doesNotMatch(await explained('neighbour'), /127\.0\.0\.1/);
   assert.equal((await one.api.request('DELETE', '/api/connections/neighbour')).status, 404);
+  await connect5(port, { ...one.login, clientId: 'neighbour' });
+  assert.match(await explained('neighbour'), /an earlier connection ended [^(]* ago: another client/);
+  for (const [method, path] of [
+    ['GET', 'mqtt/sessions/other'],
+    ['GET', 'mqtt/sessions/other/delete-preview?state=offline'],
+    ['DELETE', 'mqtt/sessions/other?state=offline'],
+    ['GET', 'explain/client/other/foreign'],
+  ] as const) {
+    assert.equal((await one.api.request(method, `/api/${path}`)).status, 404, path);
+  }
+});
+
+test('a client id with control characters, slashes and markup stays text', async () => {
+  const { login, run, api: own } = await tenant('texts');
+  const id = 'a/../\u001b[2J\n<b>%2F';
+  await connect5(port, { ...login, ...persistent(id) });
+  for (const line of ['list_mqtt_sessions', 'delete_mqtt_sessions --user texts --dry-run']) {
+    const text = await run(line);
+    assert.ok(text.includes('<b>%2F') && !text.includes('\u001b') && !text.includes('\n<b>'), text);
+  }
+  const { subject } = await own.ok('GET', `/api/explain/client/texts/${encodeURIComponent(id)}`);
+  assert.equal(subject, `MQTT client '${id}' in vhost 'texts'`);
+  assert.equal((await own.ok('DELETE', `/api/mqtt/sessions/texts?client_id=${encodeURIComponent(id)}`)).sessions, 1);
 });
 
 test('explain client says why a device gets no commands', async () => {

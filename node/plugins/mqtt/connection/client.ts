@@ -136,7 +136,8 @@ export class MqttClient extends SingleChannelClient implements SessionClient, Ex
     if (state !== 'running' && state !== 'connecting') return;
     const kind =
       state === 'connecting' ? 'refused-connect' : reasonCode === ReasonCode.sessionTakenOver ? 'taken-over' : 'left';
-    this.context.history.add(this.vhost, this.clientId, kind, reason, this.identity.connectionName);
+    const { connectionName, user } = this.identity;
+    this.context.history.add(this.vhost, this.clientId, kind, reason, connectionName, user);
   }
 
   /** Disconnects the client, and ends its session without its will. Resolves when the session has ended. */

@@ -23,8 +23,8 @@ export type Presence =
 export interface ClientFacts {
   readonly presence: Presence;
   readonly user: string | null;
-  /** False if the viewer may not see the connections of the user. */
-  readonly seesAddresses: boolean;
+  /** Returns whether the viewer may see the addresses of a user. Several users may have had the client id. */
+  seesConnectionsOf(user: string | null): boolean;
   /** The time for which the session outlasts its connection, or Infinity. */
   readonly lifetimeMs: number;
   readonly subscriptions: readonly { readonly filter: string; readonly qos: number; readonly isSuspended: boolean }[];
@@ -65,7 +65,7 @@ function presence(client: ClientFacts): Finding {
     case 'connected': {
       const evidence = [
         ...ofUser,
-        ...(client.seesAddresses ? [`connection ${presence.connection}`] : []),
+        ...(client.seesConnectionsOf(user) ? [`connection ${presence.connection}`] : []),
         ...(left ? [`an earlier connection ended ${describe(client, left)}`] : []),
       ];
       const text = `The client has been connected to node '${presence.node}' for ${duration(presence.forMs)}.`;
@@ -108,9 +108,9 @@ function fight(client: ClientFacts): Finding | null {
   const recent = client.events.filter(({ kind, atMs }) => kind === 'taken-over' && client.nowMs - atMs <= FIGHT_MS);
   if (recent.length < FIGHT_COUNT) return null;
   const text = `Several clients seem to use this id: they have disconnected each other at least ${recent.length} times within ${duration(FIGHT_MS)}.`;
-  const hosts = [...new Set(recent.map(({ subject }) => hostOf(subject)))];
+  const hosts = [...new Set(recent.flatMap((event) => hostOf(client, event) ?? []))];
   const advice = 'Give each device an id of its own. Until then, each message goes to the one that is connected.';
-  return problem('client-id-shared', text, client.seesAddresses ? [`they connected from ${names(hosts)}`] : [], advice);
+  return problem('client-id-shared', text, hosts.length > 0 ? [`they connected from ${names(hosts)}`] : [], advice);
 }
 
 function refusedConnect(client: ClientFacts): Finding | null {
@@ -209,14 +209,15 @@ function lastOf({ events }: ClientFacts, ...kinds: readonly ClientEvent['kind'][
 }
 
 function describe(client: ClientFacts, event: ClientEvent): string {
-  const address = client.seesAddresses && event.subject !== '' ? ` (from ${hostOf(event.subject)})` : '';
-  return `${ago(client, event)}${address}: ${event.reason}`;
+  const host = hostOf(client, event);
+  return `${ago(client, event)}${host === null ? '' : ` (from ${host})`}: ${event.reason}`;
 }
 
 function ago({ nowMs }: ClientFacts, { atMs }: ClientEvent): string {
   return `${duration(Math.max(0, nowMs - atMs))} ago`;
 }
 
-function hostOf(connectionName: string): string {
-  return connectionName.replace(/:\d+ -> .*/, '');
+/** Returns null if the event names no connection, or the viewer may not see it. */
+function hostOf(client: ClientFacts, { subject, user }: ClientEvent): string | null {
+  return user !== null && client.seesConnectionsOf(user) ? subject.replace(/:\d+ -> .*/, '') : null;
 }

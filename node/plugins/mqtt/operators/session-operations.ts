@@ -63,7 +63,7 @@ export class SessionOperations {
     const findings = explainClient({
       presence,
       user: row!.user,
-      seesAddresses: seesConnectionsOf(row!.user),
+      seesConnectionsOf,
       lifetimeMs: presence.state === 'imported' ? Infinity : survey.lifetimeMsOf(record),
       subscriptions: Array.from(survey.subscriptionsOf(id), ({ filter, qos, binding }) => ({
         filter,
