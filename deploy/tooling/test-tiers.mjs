@@ -68,6 +68,7 @@ export const nightlyTests = [
   'upgrade/bridged-migration',
   'upgrade/group-rates',
   'upgrade/link-queues',
+  'upgrade/mqtt-sessions',
   'upgrade/old-spool',
   'upgrade/snapshots',
   'clients-apt/provisioning',
