@@ -114,3 +114,47 @@ test('a will that waits for a dead node is withdrawn when its device returns, an
     ['away 1 offline'],
   );
 });
+
+for (const failure of ['kill', 'pause'] as const) {
+  test(`after a ${failure} of their node, devices wait for no queue of that node, and a replicated one gets their wills`, async () => {
+    const life = new Backlog(3, false);
+    const { world, nodes } = life;
+    const [a, , c] = nodes as [SimNode, SimNode, SimNode];
+    await life.start();
+    for (const plan of [QUORUM, QOS0]) await subscribe(life, plan, c);
+    using devices = new SimDevices(world, nodes);
+    const ids = Array.from({ length: 30 }, (_, i) => `device${i}`);
+    for (const id of [...ids, 'last']) devices.connect(c, id, `${id} 1`, 0);
+    await world.live(500);
+    c[failure]();
+    for (const [i, id] of ids.entries()) world.after(5 * i * i, () => devices.connect(a, id, `${id} 2`, 0));
+    await world.live(10_000);
+    const { accepted } = devices.connect(a, 'last', 'last 2', 0);
+    await world.live(500);
+    assert.equal(await Promise.race([accepted, 'waits']), true);
+    const reader = life.reader(a, QUORUM.name).consume();
+    await world.live(500);
+    const missing = [...ids, 'last'].filter((id) => !reader.bodies.includes(`${id} 1 offline`));
+    assert.deepEqual([missing, wrongWills(reader.bodies)], [[], []]);
+  });
+}
+
+test('a node that stops waits for a will that is on its way to a slow queue, so that no other node repeats it', async () => {
+  const life = new Backlog(5, false);
+  const { world, nodes } = life;
+  const [a, b, c] = nodes as [SimNode, SimNode, SimNode];
+  await life.start();
+  await subscribe(life, SINGLE, c);
+  using devices = new SimDevices(world, nodes);
+  const connection = devices.connect(a, 'device', 'device 1', 0);
+  await world.live(500);
+  connection.leave();
+  devices.stop(a);
+  c.pause();
+  await world.live(2500);
+  c.resume();
+  await world.live(8000);
+  const reader = life.reader(b).consume();
+  await world.live(500);
+  assert.deepEqual(reader.bodies, ['device 1 online', 'device 1 offline']);
+});

@@ -33,4 +33,11 @@ export const WILL_FAULTS: readonly PlantedFault[] = [
     to: '',
     by,
   },
+  {
+    name: 'a node that stops finishes the wills that it has published',
+    file: `${FOLDER}/node-sessions.ts`,
+    from: 'WILLS_WAIT_MS = 3000',
+    to: 'WILLS_WAIT_MS = 0',
+    by,
+  },
 ];

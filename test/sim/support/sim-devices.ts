@@ -100,6 +100,11 @@ export class SimDevices implements Disposable {
     return { accepted, leave };
   }
 
+  /** Stops the sessions of a node whose devices have left, and then ends its process. */
+  stop(node: SimNode): void {
+    node.post(0.2, () => this.running.run(node, () => this.sessions.get(node)!.stop()).then(() => node.kill()));
+  }
+
   private serve(node: SimNode): void {
     const { process, broker, metadata: part } = this.world.brokerOf(node)!;
     const driver = part.member.metadata;

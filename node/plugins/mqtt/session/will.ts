@@ -127,7 +127,7 @@ export async function publishWill(
   return hasEnded ? null : { ended, withdraw: withdrawn.resolve };
 }
 
-/** @param onDown called if the node of one of its queues has ended */
+/** @param onDown called when the will waits only for queues whose node is considered dead */
 async function publish(
   context: SessionsContext,
   identity: Identity,
@@ -162,7 +162,10 @@ async function publish(
     const queues = publisher.queuesFor(route, message);
     const result = publisher.publish(route, message, 1, false, will.isRetain);
     if (result !== PublishResult.pending) onPublishDone(1, result !== PublishResult.rejected);
-    else if (queues.some((queue) => queue.hasLeaderEnded)) void stored.then(onDown);
+    else {
+      const running = queues.filter((queue) => !isDown(context, queue));
+      if (running.length < queues.length) void Promise.all([stored, whenTaken(running)]).then(onDown);
+    }
     const outcome = await Promise.race([Promise.all([stored, confirmed]), withdrawn]);
     if (outcome === undefined) {
       const given = publisher.whenGiven?.();
@@ -181,8 +184,17 @@ async function publish(
 
 /** Resolves when the leaders have what this node has sent to them, or their links have broken. */
 function whenArrived(queues: readonly Queue[]): Promise<unknown> {
-  const linked = queues.filter(({ leaderName, isUnreachable }) => typeof leaderName === 'string' && !isUnreachable);
-  return Promise.all(linked.map((queue) => replyTo((sink) => queue.barrier(sink, 0))));
+  return whenTaken(queues.filter(({ leaderName, isUnreachable }) => typeof leaderName === 'string' && !isUnreachable));
+}
+
+function whenTaken(queues: readonly Queue[]): Promise<unknown> {
+  return Promise.all(queues.map((queue) => replyTo((sink) => queue.barrier(sink, 0))));
+}
+
+/** A node that is only silent counts too. A whole fleet may be leaving it, and each device would wait for its will. */
+function isDown({ metadata }: SessionsContext, { definition, hasLeaderEnded, isUnreachable }: Queue): boolean {
+  if (hasLeaderEnded === true) return true;
+  return isUnreachable === true && metadata.view.get('nodes', definition.leader)?.isUp === false;
 }
 
 function willOf({ topic, qos, isRetain, properties, payload }: StoredWill): Will {
