@@ -1,9 +1,9 @@
 /** Goal: devices keep their sessions, commands and presence through a rolling upgrade from 0.17.0 and a rollback. */
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connectAsync, type IClientOptions } from 'mqtt';
-import { controlVerbosely } from '../clustered/support/local-cluster.ts';
 import { connect5, persistent, receiveTexts } from '../plugins/mqtt/support/sessions.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 import { eventually } from '../support/wait-for.ts';
@@ -39,7 +39,7 @@ test('sessions and wills work in a cluster of two releases, and after a rollback
   await changed.start(null, HOLD);
   await leave(changed, 'later');
   await leave(old, 'retired');
-  await backend.publishAsync('commands', 'command', { qos: 1 });
+  await backend.publishAsync('commands', 'recharge', { qos: 1 });
   for (const node of [old, changed, old]) await roam(node);
   await eventually(['online', 'offline', 'online', 'offline', 'online'], () => states);
 
@@ -49,7 +49,10 @@ test('sessions and wills work in a cluster of two releases, and after a rollback
   // The old node does not say whether its client is connected, so the client is not selected as offline.
   assert.match(await changed.control('explain', 'client', 'roaming'), /was connected to node 'warren1@localhost'/);
   assert.match(await changed.control('delete_mqtt_sessions', '--client-id', 'retired'), /^Deleted 1 session/);
-  assert.match(await controlVerbosely(changed.ready, 'backup', join(temporaryFolder('backup'), 'file')), /\b2 messages/);
+  // The old nodes do not know the question for many small queues, so they are asked for each one.
+  const file = join(temporaryFolder('backup'), 'file');
+  await changed.control('backup', file);
+  assert.equal(readFileSync(file, 'latin1').match(/recharge/g)?.length, 2);
 
   await changed.stop();
   await changed.start(program);
@@ -57,7 +60,7 @@ test('sessions and wills work in a cluster of two releases, and after a rollback
   await eventually(['offline', 'online'], () => states.slice(5));
   for (const clientId of ['former', 'later']) {
     const device = await connect5(changed.ready.ports.mqtt, persistent(clientId));
-    assert.deepEqual(await receiveTexts(device, 1), ['command']);
+    assert.deepEqual(await receiveTexts(device, 1), ['recharge']);
     await device.disconnect();
   }
 });
