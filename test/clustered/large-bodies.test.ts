@@ -4,7 +4,6 @@ import { randomBytes, randomFillSync } from 'node:crypto';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { canBuffersGrow } from '../../node/host/old-generation.ts';
 import { eventually } from '../support/wait-for.ts';
 import {
   clientOf,
@@ -20,9 +19,7 @@ const QUORUM = { arguments: { 'x-queue-type': 'quorum' } };
 /** For each GB and node. A node needs 1, or 3 on a busy machine. With pieces that get old, 0.17.0 needs 27. */
 const FULL_COLLECTIONS_MAX = 8;
 
-test('bodies on their way to a consumer cause few full collections', {
-  skip: !canBuffersGrow && 'this V8 has a fixed limit for buffers',
-}, async (context) => {
+test('bodies on their way to a consumer cause few full collections', async (context) => {
   const cluster = new LocalCluster(context, join(import.meta.dirname, 'support/counting-warren.ts'));
   const nodes = await cluster.start(...PATIENT_CLUSTER);
   const [leader, publisher, consumer] = await Promise.all(nodes.map((node) => clientOf(context, node)));

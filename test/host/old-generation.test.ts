@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
-import { bufferFactor, canBuffersGrow, growthPercentage } from '../../node/host/old-generation.ts';
+import { bufferFactor, growthPercentage } from '../../node/host/old-generation.ts';
 
 const MEBIBYTE = 1024 * 1024;
 const urlOf = (path: string) => JSON.stringify(new URL(`../../node/${path}.ts`, import.meta.url).href);
@@ -48,18 +48,12 @@ function collectionsWith(roomBytes: number, liveCount: number, ...flags: string[
   return Number(stdout);
 }
 
-const WITH_FLAGS = { skip: !canBuffersGrow && 'this V8 has a fixed limit' };
+test('large buffers that outlive the young generation cause fewer full collections if there is room', () => {
+  const [without, withRoom] = [collectionsWith(0, 100), collectionsWith(1024 * MEBIBYTE, 100)];
+  assert.ok(withRoom < 0.75 * without, `${withRoom} full collections, and ${without} without room`);
+});
 
-test(
-  'large buffers that outlive the young generation cause fewer full collections if there is room',
-  WITH_FLAGS,
-  () => {
-    const [without, withRoom] = [collectionsWith(0, 100), collectionsWith(1024 * MEBIBYTE, 100)];
-    assert.ok(withRoom < 0.75 * without, `${withRoom} full collections, and ${without} without room`);
-  },
-);
-
-test('buffers far above the limit of the heap cause at most a full collection for each 25 MiB', WITH_FLAGS, () => {
+test('buffers far above the limit of the heap cause at most a full collection for each 25 MiB', () => {
   const count = collectionsWith(1024 * MEBIBYTE, 500, '--max-old-space-size=100');
   assert.ok(count <= 80, `${count} full collections`);
 });
