@@ -16,7 +16,7 @@ import {
 } from './support/local-cluster.ts';
 
 const QUORUM = { arguments: { 'x-queue-type': 'quorum' } };
-/** For each GB and node. A node needs 1, or 3 on a busy machine. With pieces that get old, 0.17.0 needs 27. */
+/** For each GB and node. A node needs 0 to 3, also on a busy machine, and 13 if a piece keeps its memory. */
 const FULL_COLLECTIONS_MAX = 8;
 
 test('bodies on their way to a consumer cause few full collections', async (context) => {
