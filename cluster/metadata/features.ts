@@ -32,6 +32,7 @@ const FEATURES = {
   stored_rests: { level: 21, description: 'A queue stores when each message group was served' },
   stored_starts: { level: 21, description: 'A stream stores that a consumer begins at its first offset' },
   message_marks: { level: 22, description: 'A purge leaves the messages that have arrived after its preview' },
+  standby_site: { level: 22, description: 'A second cluster keeps a copy of all queues, and can take over' },
   stranded_letters: { level: 22, description: 'A dead letter without a strategy waits for a route or for room' },
   suspended_bindings: { level: 22, description: 'All nodes suspend the bindings of withdrawn topics' },
 } as const satisfies Readonly<Record<string, Feature>>;

@@ -13,10 +13,12 @@ export const DATABASE_NAMES = ['raft', 'messages'] as const;
 /** The parts that a first start writes, in this order. */
 export const PARTS = [...DATABASE_NAMES, 'disk-id', 'incarnation', 'version'] as const;
 export const STREAMS_FOLDER = 'streams';
+/** The copy of another site, on one node of a standby. */
+export const STANDBY_FOLDER = 'standby';
 /** The events that waited for a queue when the node stopped. It is not part of the data, but a reset deletes it. */
 export const EVENTS_FILE = 'waiting-events';
 /** Parts that are written after a complete first start. The list of streams alone is no data. */
-export const LATER_PARTS = ['node-name', 'reserve', TIME_FILE, STREAMS_FOLDER];
+export const LATER_PARTS = ['node-name', 'reserve', TIME_FILE, STREAMS_FOLDER, STANDBY_FOLDER];
 
 export type Part = (typeof PARTS)[number];
 

@@ -4,6 +4,7 @@
  */
 import { isOwnerUp } from '../../../cluster/metadata/apply-task.ts';
 import type { Change, ExchangeDefinition } from '../../../cluster/metadata/definitions.ts';
+import { siteOf } from '../../../cluster/metadata/site.ts';
 import { MetadataUnavailable } from '../../../cluster/metadata-client.ts';
 import { delay, type TimerHandle } from '../../base/timers.ts';
 import { taskKey } from '../task-key.ts';
@@ -95,7 +96,7 @@ export class TaskOwner {
     const { metadata, nodeId, incarnation, timers, broker } = this.context;
     const { view } = metadata;
     const nowMs = broker.clock.monotonicMs();
-    const isWilling = !this.isStopped && view.get('nodes', nodeId)?.drain === undefined;
+    const isWilling = !this.isStopped && siteOf(view).role === 'active' && view.get('nodes', nodeId)?.drain === undefined;
     this.isAwake = false;
     if (this.plans.size + this.owned.size + view.size('tasks') === 0) return;
     if (!this.isStopped) this.timer = timers.after(STEP_MS, () => this.step());

@@ -1,0 +1,44 @@
+/**
+ * The role of this cluster as one of two sites. It is a parameter without a vhost, which no list or backup has. Only an
+ * active site serves clients and runs tasks. Pure.
+ *
+ *   active -> standby -> (switching) -> taking-over -> active
+ *   active -> (closing) -> retired -> emptying -> standby
+ *
+ * Source: docs/decisions/0050-standby-site.md.
+ */
+import type { Command } from './commands.ts';
+import { rowKey } from './definitions.ts';
+import type { Tables } from './features.ts';
+
+export const SITE_ROLES = ['active', 'closing', 'retired', 'emptying', 'standby', 'switching', 'taking-over'] as const;
+export type SiteRole = (typeof SITE_ROLES)[number];
+
+export interface SiteRecord {
+  readonly role: SiteRole;
+  /** Each takeover raises it. A retired site has that of its successor. */
+  readonly generation: number;
+  /** The id of the cluster that this one has replaced, or for a retired site, that replaces it. */
+  readonly partner?: string;
+  /** The node that stores the copy, and the name of its folder. */
+  readonly copy?: { readonly nodeId: string; readonly id: string };
+  /** True while a switch runs that may leave messages behind. */
+  readonly acceptsLoss?: boolean;
+  /** Why the last switch was given up. */
+  readonly refusal?: string;
+  /** The result of the takeover that has made this site active. `keepsCopy` is true if something was left out. */
+  readonly takeover?: { readonly roundTimeMs: number; readonly warnings: readonly string[]; readonly keepsCopy: boolean };
+}
+
+const ROW = { component: 'standby', vhost: '', name: 'site' };
+export const SITE_KEY = rowKey(ROW.component, ROW.vhost, ROW.name);
+const ALONE: SiteRecord = { role: 'active', generation: 0 };
+
+export function siteOf(tables: Tables): SiteRecord {
+  return (tables.get('parameters', SITE_KEY)?.value as SiteRecord | undefined) ?? ALONE; // only `putSite` writes the row
+}
+
+/** The command needs the feature `standby_site`. */
+export function putSite(site: SiteRecord): Command {
+  return { type: 'put-parameter', parameter: { ...ROW, value: site, user: '' } };
+}
