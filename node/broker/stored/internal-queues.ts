@@ -42,6 +42,8 @@ export interface InternalWriter {
 export type LeadingListener = (queue: LocalQueue) => void;
 
 export class InternalQueues {
+  /** Unlike the other listeners, it also gets the queues of clients. A standby site sets it. */
+  everyQueueListener: LeadingListener | null = null;
   private readonly context: SessionContext;
   private readonly listeners = new Map<string, LeadingListener>();
 
@@ -105,6 +107,7 @@ export class InternalQueues {
 
   /** Notifies the listener of an internal queue. The broker calls this for every queue that it begins to lead. */
   onLeading(queue: LocalQueue): void {
+    this.everyQueueListener?.(queue);
     if (queue.definition.exchange !== undefined) queue.admit = (envelope) => hasRoom(queue, envelope);
     if (isInternalQueue(queue.definition)) this.listeners.get(queue.definition.name)?.(queue);
   }

@@ -46,6 +46,7 @@ import { DiskTraffic } from './disk-traffic.ts';
 import { Eviction } from './eviction.ts';
 import { Intake, PersistentSum } from './intake.ts';
 import { type Question, ROWS } from './lists.ts';
+import type { Tap } from './tap.ts';
 
 /** Maximum number of purged messages that are settled in one turn. */
 const PURGED_PER_TURN_MAX = 16_384;
@@ -72,6 +73,8 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
   delayed: Delayed | null = null;
   schedule: Schedule | null = null;
   backupWatches: BackupWatches | null = null;
+  /** Null unless a standby site follows. */
+  tap: Tap | null = null;
   settings: QueueSettings;
   /** See `QueueTypeRules.countsReturns`. A field, because every delivery reads it. */
   countsReturns = false;
@@ -199,6 +202,7 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
   finish(item: QueuedMessage): void {
     if (item.deliveryCount >= WATCHED_COUNT) this.requeuer.forgetLoop();
     if (item.isPersistent) this.persistent.add(-1, -item.bodyBytes);
+    this.tap?.onRemoved(item);
     this.groups?.onFinished(item);
     this.deduplication?.onLeft(item);
     const state = item.storeState;
@@ -374,6 +378,7 @@ export class Contents implements ContentWaiter, DeadLetterOwner, GroupsOwner, Re
     const count = onDisk.count + inMemory.length;
     this.meters.onDrop(this.queue, 'purged', count);
     this.persistent.add(-onDisk.persistentCount, -onDisk.persistentBytes);
+    if (onDisk.persistentCount > 0) this.tap?.forget();
     this.purged = inMemory.reverse().concat(this.purged ?? []);
     this.settlePurged(this.purged);
     return count;

@@ -14,7 +14,7 @@ import { PendingCopies } from '../requeue/pending-copies.ts';
 import type { BackupWatches } from './backup-watches.ts';
 import type { Intake, IntakeOwner } from './intake.ts';
 
-export interface CopiesOwner extends Pick<IntakeOwner, 'settings' | 'groups' | 'timeMs'> {
+export interface CopiesOwner extends Pick<IntakeOwner, 'settings' | 'groups' | 'timeMs' | 'tap'> {
   readonly inTransit: InTransit;
   readonly intake: Intake;
   readonly log: QueueLog;
@@ -108,6 +108,7 @@ export class Copies {
     deduplication?.onLeft(item);
     deduplication?.onAdded(copy, copy.message!);
     intake.append(copy);
+    this.contents.tap?.onRemoved(item);
     if (copy.dueAtMs !== 0) {
       log.requeue(copy);
       eviction.onDueTime(); // the copy is set aside when it is first in its lane

@@ -29,6 +29,7 @@ import { canRefusePublishes } from '../settings/can-refuse.ts';
 import type { QueueTypeRules } from '../settings/type-rules.ts';
 import { isExemptFromWork } from '../settings/work-settings.ts';
 import type { LengthLimits } from './length-limits.ts';
+import type { Tap } from './tap.ts';
 
 /** A larger message pauses its publisher while the disk is behind, even in an idle queue: the next may go to another one. */
 const PAUSING_BYTES = 64 * 1024;
@@ -68,6 +69,7 @@ export interface IntakeOwner {
     enforceLimits(): void;
   };
   readonly persistent: PersistentSum;
+  readonly tap: Tap | null;
   openSchedule(): { add(item: QueuedMessage): void };
 }
 
@@ -196,6 +198,7 @@ export class Intake {
 
   /** Appends a message to its lane and to the log. Returns true if a replicated log needs no commit for it. */
   append(item: QueuedMessage): boolean {
+    if (item.isPersistent) this.contents.tap?.onAdded(item);
     if (item.lane === SCHEDULED_LANE) this.contents.openSchedule().add(item);
     else if (this.contents.readyAfterCommit === null || this.mayHandOut(item)) {
       this.contents.lanes.push(item);

@@ -70,6 +70,7 @@ export interface DeadLetterOwner extends HeldLettersOwner {
   readonly settings: QueueSettings;
   onDeadLetterDone(item: QueuedMessage): void;
   readonly log: QueueLog;
+  readonly tap: { onRemoved(item: QueuedMessage): void } | null;
   readonly lanes: { all(): readonly { readonly lane: number }[] };
   readonly eviction: { readonly excess: number; readonly limits: { isOver(count: number, bytes: number): boolean } };
   /** Returns the time since the message arrived. */
@@ -328,6 +329,7 @@ export class PendingDeadLetters implements DeadLetterSink, LetterSender {
     const letter = this.letters.sent.get(token)!;
     letter.item.isRepeated ||= mayHaveArrived;
     this.hold(hold, letter);
+    if (this.owner.tap !== null && this.leadsNowhere(letter.item)) this.owner.tap.onRemoved(letter.item);
   }
 
   isWaitingFor(token: number): boolean {
