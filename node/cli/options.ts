@@ -99,6 +99,7 @@ const DEFAULT_TIMEOUTS = new Map([
   ['purge_queue', 'infinity'],
   ['rebalance', 'infinity'],
   ['restore', 'infinity'],
+  ['standby', 'infinity'],
   ['upgrade', '600'],
 ]);
 
