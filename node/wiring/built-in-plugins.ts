@@ -25,6 +25,7 @@ import { pgsqlListen } from '../plugins/pgsql-listen/plugin.ts';
 import { prometheus } from '../plugins/prometheus/plugin.ts';
 import { random } from '../plugins/random/plugin.ts';
 import { shovel } from '../plugins/shovel/plugin.ts';
+import { standby } from '../plugins/standby/plugin.ts';
 import { deduplication, lastValue, recentHistory } from '../plugins/stateful/plugin.ts';
 import { stomp } from '../plugins/stomp/plugin.ts';
 import { stream } from '../plugins/stream/plugin.ts';
@@ -56,6 +57,7 @@ export const builtInPlugins: readonly BuiltIn[] = [
   prometheus,
   httpConsume,
   migration,
+  standby,
   { ...email, isOptional: true },
   { ...pgsqlListen, isOptional: true },
   { ...influxdb, isOptional: true },

@@ -1,6 +1,6 @@
 /**
  * Runs the simulator from the command line:
- * `node test/sim/main.ts --seeds 1000 --from 1 [--scenario faults|founding|replicas|brokers|absences|adoption|cancels|credits|departures|damage|deferrals|isolation|moves|streams|tasks|jobs|keys|chains|troubles|waits|limits] [--trace] [--progress] [--until-failure] [--seconds 600]`.
+ * `node test/sim/main.ts --seeds 1000 --from 1 [--scenario faults|founding|replicas|brokers|absences|adoption|cancels|credits|departures|damage|deferrals|isolation|moves|streams|tasks|jobs|keys|chains|standby|troubles|waits|limits] [--trace] [--progress] [--until-failure] [--seconds 600]`.
  *
  * `--habit NAME` runs `waits` with one habit. `--roomy` runs it without a shortage.
  *
@@ -27,6 +27,7 @@ import { jobs } from './job-scenario.ts';
 import { keys } from './key-scenario.ts';
 import { SCENARIOS } from './metadata-scenario.ts';
 import { replicas } from './replication-scenario.ts';
+import { standby } from './standby-scenario.ts';
 import { lastTexts } from './support/broker-world.ts';
 import type { MetadataWorld } from './support/metadata-world.ts';
 import { tasks } from './task-scenario.ts';
@@ -57,6 +58,7 @@ const scenarios: Readonly<Record<string, Live>> = {
   jobs,
   keys,
   chains,
+  standby,
   troubles,
   waits: (seed) => waits(seed, choices),
   limits,

@@ -50,6 +50,7 @@ const RARE_SCENARIOS = [
   'jobs',
   'keys',
   'chains',
+  'standby',
   'moves',
   'tasks',
   'troubles',

@@ -19,6 +19,7 @@ export type Catcher =
         | 'keys'
         | 'moves'
         | 'replicas'
+        | 'standby'
         | 'tasks'
         | 'troubles';
     }

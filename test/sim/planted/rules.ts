@@ -14,6 +14,7 @@ import { LETTER_FAULTS } from './letter-faults.ts';
 import { LINK_FAULTS } from './link-faults.ts';
 import { LOG_FAULTS } from './log-faults.ts';
 import { RECORD_FAULTS } from './record-faults.ts';
+import { STANDBY_FAULTS } from './standby-faults.ts';
 import { TASK_FAULTS } from './task-faults.ts';
 import { WAIT_FAULTS } from './wait-faults.ts';
 import { WILL_FAULTS } from './will-faults.ts';
@@ -30,4 +31,5 @@ export const PLANTED: readonly PlantedFault[] = [
   ...TASK_FAULTS,
   ...WAIT_FAULTS,
   ...WILL_FAULTS,
+  ...STANDBY_FAULTS,
 ];
