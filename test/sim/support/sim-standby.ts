@@ -39,6 +39,7 @@ export class SimStandby {
   private readonly keptBytesMax: number;
   private readonly questionMsMax: number;
   private readonly feeds = new WeakMap<BrokerPart, Feeds>();
+  private readonly lastDueMs = new Map<string, number>();
   private database: SimDatabase;
   private connection: { isOpen: boolean } | null = null;
   private connectionCount = 0;
@@ -138,12 +139,17 @@ export class SimStandby {
     const { world, random } = this;
     const node = world.nodes.find((one) => one.nodeId === nodeId);
     const part = node === undefined ? null : world.brokerOf(node);
-    const delayMs = (): number => (question.step === 'take' ? 1 : random.below(this.questionMsMax));
+    // Questions and answers keep their order, as on a link.
+    const delayMs = (way: string): number => {
+      const dueMs = world.nowMs + (question.step === 'take' ? 1 : random.below(this.questionMsMax));
+      this.lastDueMs.set(way, Math.max(dueMs, (this.lastDueMs.get(way) ?? 0) + 0.01));
+      return this.lastDueMs.get(way)! - world.nowMs;
+    };
     return new Promise((resolve) => {
       asker.process.machine.post(part === null ? 1 : QUESTION_MS, () => resolve(null));
-      part?.process.machine.post(delayMs(), () => {
+      part?.process.machine.post(delayMs(`to ${nodeId}`), () => {
         const answer = this.feedsOf(part).answer(question);
-        if (!this.isFaulty || !random.oneIn(1000)) asker.process.machine.post(delayMs(), () => resolve(answer));
+        if (!this.isFaulty || !random.oneIn(1000)) asker.process.machine.post(delayMs(`from ${nodeId}`), () => resolve(answer));
       });
     });
   }

@@ -26,7 +26,7 @@ export class Copy {
   readonly rows = new Map<string, object>();
   /** They may be ahead of the stored ones, which only causes messages to be sent again. */
   readonly cursors = new Map<number, Cursor>();
-  private readonly changedCursors = new Set<number>();
+  readonly changedCursors = new Set<number>();
   private readerCount = 0;
   private change: Promise<unknown> = Promise.resolve();
 

@@ -21,7 +21,9 @@ import type { IsCopied } from '../copied.ts';
 import { type Copy, queueIn, rowName } from './copy.ts';
 import { QueueProgress } from './queue-progress.ts';
 
-const ROUNDS_PER_SAVE = 60;
+/** Each round stores the changed cursors if they are few. Otherwise, one in so many rounds does. */
+const FEW_CURSORS = 500;
+const ROUNDS_PER_SAVE = 20;
 const AWAITED_MAX = 5;
 
 type HeadOf<Type extends RoundHead['type']> = Extract<RoundHead, { readonly type: Type }>;
@@ -184,7 +186,7 @@ export class Follower {
     const skipped = new Set(end.skipped.map(({ id }) => id));
     const gaps = this.incomplete.values().filter(({ queue }) => this.queues.has(queue) && !skipped.has(queue));
     const behind = [...gaps.take(AWAITED_MAX)].map(({ queue }) => this.queues.get(queue)!);
-    if (++this.roundCount % ROUNDS_PER_SAVE === 0) copy.saveCursors();
+    if (++this.roundCount % ROUNDS_PER_SAVE === 0 || copy.changedCursors.size <= FEW_CURSORS) copy.saveCursors();
     const isComplete = end.isWhole && behind.length === 0 && (await copy.unlessRead(() => this.apply(end)));
     await copy.store.flush();
     const awaited = [...end.awaited, ...behind].map(({ id, vhost, name }) => ({ id, vhost, name }));

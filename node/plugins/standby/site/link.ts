@@ -10,7 +10,7 @@ export const CONNECT_MS = 5000;
 const SILENCE_MS = 10_000;
 const BEAT_MS = 1000;
 /** A sender waits while more than this is unsent. */
-const UNSENT_BYTES_MAX = 2 * 1024 * 1024;
+const UNSENT_BYTES_MAX = 4 * 1024 * 1024;
 
 /** A fault of the network or of the other site. */
 export class LinkEnded extends Error {}

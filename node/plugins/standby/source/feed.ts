@@ -27,7 +27,7 @@ export const TAPS_PER_FEED = 2 ** 32;
 export const FIRST_EPOCH = 1;
 
 /** Sizes of an answer and of a block. The last message may exceed that of a block. */
-const PIECE_BYTES = 1024 * 1024;
+const PIECE_BYTES = 2 * 1024 * 1024;
 const BLOCK_BYTES = 512 * 1024;
 const ROWS_PER_BLOCK = 4096;
 

@@ -15,6 +15,7 @@ import { siteOf } from '../../../../cluster/metadata/site.ts';
 import { type MetadataClient, MetadataUnavailable } from '../../../../cluster/metadata-client.ts';
 import {
   BlockReader,
+  NO_BODY,
   type QueueName,
   type RoundEnd,
   type RoundHead,
@@ -35,6 +36,7 @@ const ANSWER_MS = 3000;
 /** Pause between two questions to a node whose scans have nothing to send. */
 const SCAN_POLL_MS = 10;
 const REQUESTS_PER_QUESTION = 1000;
+const PIECES_AT_ONCE = 2;
 const AWAITED_MAX = 5;
 /** Keeps the numbers of taps below 2^53. */
 const FEED_NUMBERS = 2 ** 20;
@@ -128,8 +130,7 @@ export class Rounds implements StreamLink {
     const isCurrent = await this.catchUp(nodes.every(({ nodeId }) => this.feeds.has(nodeId)));
     const [queues, rows, lastQueueId] = [this.copiedQueues(), this.rows.take(), this.rows.lastQueueId];
 
-    await Promise.all(marked.map((feed) => this.ask(feed, { step: 'cut' })));
-    await Promise.all(marked.map((feed) => this.forward(feed, false)));
+    await Promise.all(marked.flatMap((feed) => [this.ask(feed, { step: 'cut' }), this.forward(feed, false)]));
     for (const head of rows) await this.send(head);
     const streams = await this.streams.cut(this.streamsOf(queues), (id) => !broker.topology.queuesById.has(id));
     const { skipped, awaited } = this.review(queues, streams.results);
@@ -205,24 +206,31 @@ export class Rounds implements StreamLink {
   private async ask(feed: NodeFeed, step: FeedStep): Promise<FeedAnswer | null> {
     if (!this.isOpen(feed)) return null;
     const answer = await this.parts.ask(feed.nodeId, { ...step, feed: `${this.request.id} ${feed.number}` });
-    if (answer === null) this.feeds.delete(feed.nodeId);
+    if (answer === null && this.isOpen(feed)) this.feeds.delete(feed.nodeId);
     return answer;
   }
 
   /** Sends the blocks that a node has. Resolves with false if there were none. */
   private async forward(feed: NodeFeed, withScans: boolean): Promise<boolean> {
-    for (let isFirst = true; ; isFirst = false) {
-      const piece = await this.ask(feed, { step: 'take', withScans: withScans && isFirst });
-      feed.isScanning = piece?.isScanning === true;
-      if (!piece?.attachment?.length) return !isFirst;
-      for (const { head, body } of feed.reader.push(piece.attachment)) {
+    const pieces = [this.ask(feed, { step: 'take', withScans })];
+    let hasSent = false;
+    for (let next = pieces.shift(); next !== undefined; next = pieces.shift()) {
+      const piece = await next;
+      if (piece === null || !this.isOpen(feed)) break;
+      feed.isScanning = piece.isScanning === true;
+      // A busy node answers only once in each of its turns. Its answers keep their order.
+      while (piece.hasMore === true && pieces.length < PIECES_AT_ONCE) {
+        pieces.push(this.ask(feed, { step: 'take', withScans: false }));
+      }
+      for (const { head, body } of feed.reader.push(piece.attachment ?? NO_BODY)) {
         for (const { queue, epoch } of head.type === 'taps' ? head.taps : []) {
           if (epoch >= (this.taps.get(queue)?.epoch ?? 0)) this.taps.set(queue, { epoch, feed });
         }
         await this.send(head, body);
+        hasSent = true;
       }
-      if (piece.hasMore !== true) return true;
     }
+    return hasSent;
   }
 
   /** Uses the time between two rounds. If the rounds leave none, the scans still get half an interval. */
