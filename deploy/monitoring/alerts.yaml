@@ -208,6 +208,28 @@ groups:
           description: >-
             Run warrenctl list_mqtt_sessions --offline-for 7d. Remove the sessions with delete_mqtt_sessions,
             or let them expire with mqtt.max_session_expiry_interval_seconds.
+      - alert: WarrenStandbyLags
+        expr: warren_standby_lag_seconds > 60
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: Node {{ $labels.instance }} knows of no copy on the standby that is younger than a minute.
+          description: Run warrenctl standby status on the standby.
+
+      - alert: WarrenStandbySkipsQueues
+        expr: warren_standby_skipped_queues > 0
+        labels: { severity: warning }
+        annotations:
+          summary: The standby leaves out queues that are down, according to {{ $labels.instance }}.
+          description: Run warrenctl standby status on the standby.
+
+      - alert: WarrenBothSitesActive
+        expr: warren_standby_other_site_active == 1 and ignoring (role) warren_standby_role{role="active"} == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The site of {{ $labels.instance }} and the other site both serve clients.
+          description: Run warrenctl standby status on both.
 
       - alert: WarrenLoginsRefused
         expr: rate(rabbitmq_auth_attempts_failed_total[5m]) > 0.5

@@ -92,6 +92,12 @@ export const nightlyTests = [
   'clustered/zones',
   'clustered/migration-spread',
 
+  // Two sites. Kept: plugins/standby/takeover and guards, and sim/standby.
+  'clustered/standby',
+  'plugins/standby/guide',
+  'plugins/standby/interrupted',
+  'ui/standby',
+
   // Clusters that lose nodes or data. Kept: clustered/replicated, streams and alarms, crash/damage, sim/lying-disks,
   // mqtt/exactly-once/kill, and the part `faults`.
   'alarms/blocked-joins',
@@ -207,6 +213,8 @@ export const longTests = [
 
   // Many cases, of which `--sample` takes a few, and measurements of the heap.
   'admin/backup/round-trip',
+  'plugins/standby/guards',
+  'plugins/standby/takeover',
   'admin/backup/situations',
   'crash/plug',
   'crash/plug-cluster',

@@ -8,6 +8,7 @@ import { parse } from 'yaml';
 import { DROP_NAMES } from '../../node/broker/meters/drops.ts';
 import { doWork, getOne, startMetricsNode } from '../plugins/prometheus/support/metrics-node.ts';
 import { urlOf } from '../plugins/prometheus/support/scrape.ts';
+import { freePort } from '../support/broker/ports.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
 import { eventually } from '../support/wait-for.ts';
@@ -50,6 +51,10 @@ const hours = [
   ['warren_queue_standstill_seconds', '2000+20x60', '0+60x60'],
   ['warren_mqtt_stale_queues', '0x60', '1x60'],
   ['warren_warnings', '0x60', '1x60'],
+  ['warren_standby_lag_seconds', '1x60', '0+60x60'],
+  ['warren_standby_skipped_queues', '0x60', '1x60'],
+  ['warren_standby_role', '1x60', '1x60', 'role="active"'],
+  ['warren_standby_other_site_active', '0x60', '1x60'],
 ] as const;
 
 /** Starts Prometheus with the example configuration. Returns a function that evaluates a query to its values. */
@@ -129,7 +134,12 @@ test("promtool parses each endpoint, and objects only to one of RabbitMQ's metri
 });
 
 test('Prometheus scrapes a node, and has data for each query of the dashboard and each alert', async (context) => {
-  const { node, channel } = await startMetricsNode(context, { dataDir: temporaryFolder('metrics') });
+  const config = {
+    'standby.other_site.1': `127.0.0.1:${await freePort()}`,
+    'standby.cookie': 'a secret for the two sites',
+    'standby.listener': '127.0.0.1:0',
+  };
+  const { node, channel } = await startMetricsNode(context, { dataDir: temporaryFolder('metrics'), config });
   await doWork(channel);
   await channel.assertQueue('limited', { arguments: { 'x-max-unacked': 1 } }); // has the metrics of a work queue
   const evaluate = await startPrometheus(context, `127.0.0.1:${node.ports.prometheus}`);
