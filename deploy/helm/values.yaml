@@ -141,6 +141,20 @@ backup:
     limits:
       memory: 512Mi
 
+# Makes this cluster one of two sites. Both need these values; `warrenctl standby follow` then chooses the standby.
+standby:
+  # The addresses of the other site, such as [mq-standby.west.example:25680].
+  otherSite: []
+  # An existing Secret with the key cookie, which has the same value on both sites.
+  secretName: ''
+  # A regular expression for the queues whose messages this site does not copy.
+  exclude: ''
+  # The Service NAME-standby, through which the other site reaches this one.
+  service:
+    type: LoadBalancer
+    annotations: {}
+    loadBalancerSourceRanges: []
+
 networkPolicy:
   enabled: true
   # Further ingress rules. Istio's ambient mode needs [{ ports: [{ port: 15008 }] }].

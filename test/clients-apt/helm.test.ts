@@ -5,11 +5,14 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { StatefulSet } from 'kubernetes-types/apps/v1.js';
-import type { ConfigMap } from 'kubernetes-types/core/v1.js';
+import type { ConfigMap, Service } from 'kubernetes-types/core/v1.js';
 import { warrenVersion } from '../../node/base/version.ts';
+import { standbySettings } from '../../node/plugins/standby/settings.ts';
+import { control } from '../clustered/support/local-cluster.ts';
 import { type Resource, readResources, readYaml } from '../deploy/support/manifests.ts';
 import { server } from '../network/tls/support/tls-node.ts';
 import { moduleText } from '../plugin-host/support.ts';
+import { freePort } from '../support/broker/ports.ts';
 import { WarrenProcess } from '../support/broker/warren-process.ts';
 import { repositoryRoot } from '../support/repository-root.ts';
 import { temporaryFolder } from '../support/temporary-folder.ts';
@@ -185,4 +188,27 @@ test('a node serves with the TLS, plugins, settings, users and policies of the v
   const settings = control('environment');
   for (const setting of [/heartbeat\W+17/, /channel_max\W+23/]) assert.match(settings, setting);
   assert.match(control('list_policies'), /^\/\tha\t.*"ha-mode":"all"/m);
+});
+
+test('the values of a standby give a node that knows the other site, and a Service that reaches it', async (context) => {
+  const otherSite = [`127.0.0.1:${await freePort()}`];
+  assert.throws(() => render({ standby: { otherSite } }), /expected standby.secretName/);
+  const resources = render({ standby: { otherSite, secretName: 'sites', exclude: '^replay$' } });
+  const { args, env, ports } = podOf(resources).container;
+  assert.deepEqual(env!.find(({ name }) => name === 'STANDBY_COOKIE')!.valueFrom!.secretKeyRef, {
+    name: 'sites',
+    key: 'cookie',
+  });
+  const [port] = find<Service>(resources, 'Service', 'mq-standby').spec!.ports!;
+  assert.equal(
+    ports!.find(({ name }) => name === port!.targetPort)!.containerPort,
+    standbySettings.listener.default.port,
+  );
+  assert.match(JSON.stringify(find(resources, 'NetworkPolicy')), /"port":"standby"/);
+  // The kubelet replaces references to variables, and doubled dollar signs.
+  const words = args!.map((word) => word.replace('$(STANDBY_COOKIE)', 'a secret for the two sites').replace('$$', '$'));
+  const dataDir = join(temporaryFolder('standby'), 'data');
+  const warren = await WarrenProcess.start({ dataDir, words, settings: { 'standby.listener': '127.0.0.1:0' } });
+  context.after(() => warren.kill());
+  assert.match(await control(warren.ready, 'standby', 'status'), new RegExp(`does not answer: ${otherSite[0]}`));
 });

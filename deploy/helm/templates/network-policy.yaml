@@ -15,6 +15,9 @@ spec:
         {{- range include "warren.clientPorts" . | fromYamlArray }}
         - port: {{ .name }}
         {{- end }}
+        {{- if (.Values.standby).otherSite }}
+        - port: standby
+        {{- end }}
     - from:
         - namespaceSelector: {}
       ports:

@@ -1,6 +1,7 @@
 {{- $name := include "warren.name" . }}
 {{- $clusterTls := .Values.clusterTls | default dict }}
 {{- $zones := .Values.zones | default dict }}
+{{- $standby := .Values.standby | default dict }}
 {{- $configFiles := list }}
 {{- if $zones.readNode }}{{ $configFiles = append $configFiles "/etc/warren-zone/zone.conf" }}{{ end }}
 {{- if .Values.configSecret }}{{ $configFiles = append $configFiles "/etc/warren-secret/warren.conf" }}{{ end }}
@@ -82,8 +83,19 @@ spec:
         - name: warren
           {{- include "warren.image" . | nindent 10 }}
           command: [warren, --data-dir, /var/lib/warren, --config, /etc/warren/warren.conf]
-          {{- if $clusterTls.secretName }}
+          {{- if or $clusterTls.secretName $standby.otherSite }}
           args:
+          {{- end }}
+          {{- if $standby.otherSite }}
+            {{- range $index, $address := $standby.otherSite }}
+            - {{ printf "--set=standby.other_site.%d=%s" (add1 $index) $address | quote }}
+            {{- end }}
+            - --set=standby.cookie=$(STANDBY_COOKIE)
+            {{- with $standby.exclude }}
+            - {{ print "--set=standby.exclude=" (replace "$" "$$" .) | quote }}
+            {{- end }}
+          {{- end }}
+          {{- if $clusterTls.secretName }}
             - --set=cluster.tls.cacertfile=/etc/warren-cluster-tls/ca.crt
             - --set=cluster.tls.certfile=/etc/warren-cluster-tls/tls.crt
             - --set=cluster.tls.keyfile=/etc/warren-cluster-tls/tls.key
@@ -123,6 +135,13 @@ spec:
                   name: {{ .Values.userSecret | default $name | quote }}
                   key: password
                   optional: {{ not .Values.userSecret }}
+            {{- if $standby.otherSite }}
+            - name: STANDBY_COOKIE
+              valueFrom:
+                secretKeyRef:
+                  name: {{ required "standby.otherSite is set, expected standby.secretName" $standby.secretName | quote }}
+                  key: cookie
+            {{- end }}
             - name: WARREN_REQUIRE_DEFAULT_USER
               value: 'true'
             {{- if not (regexMatch "(?m)^\\s*feature_flags.auto_enable(_delay)?\\s*=" (.Values.config | default "")) }}
@@ -163,6 +182,10 @@ spec:
               containerPort: 15691
             - name: peers
               containerPort: 25672
+            {{- if $standby.otherSite }}
+            - name: standby
+              containerPort: 25680
+            {{- end }}
             {{- if include "warren.hasAdminTls" . }}
             - name: admin-tls
               containerPort: 25671
