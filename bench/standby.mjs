@@ -60,8 +60,12 @@ async function measure(title, load, isFollowed) {
   const { published_per_s: rate } = await running;
   const cores = [east, west].map((site, i) => number(((cpuOf(site) - cpu[i]) * 1000) / (performance.now() - startMs)));
   const at = (share) => lags.toSorted((a, b) => a - b)[Math.ceil(share * lags.length) - 1];
-  const standby = isFollowed ? `, standby ${cores[1]} cores, lag p50 ${at(0.5)} s, p99 ${at(0.99)} s, max ${at(1)} s` : '';
-  console.log(`${title}, ${isFollowed ? 'with' : 'without'}: ${number(rate)}/s, first site ${cores[0]} cores${standby}`);
+  const standby = isFollowed
+    ? `, standby ${cores[1]} cores, lag p50 ${at(0.5)} s, p99 ${at(0.99)} s, max ${at(1)} s`
+    : '';
+  console.log(
+    `${title}, ${isFollowed ? 'with' : 'without'}: ${number(rate)}/s, first site ${cores[0]} cores${standby}`,
+  );
 }
 
 async function follow() {
@@ -78,7 +82,8 @@ async function expiring(title, prefix, queues, size, perSecond, runs) {
 }
 
 const scenarios = {
-  queues: () => expiring(`${options.queues} queues`, 'many', options.queues, options.size, 1e7 / options.size, [false, true]),
+  queues: () =>
+    expiring(`${options.queues} queues`, 'many', options.queues, options.size, 1e7 / options.size, [false, true]),
   lag: () => expiring('2,000 messages a second', 'lag', 30, 1024, 2000, [true]),
   async W1() {
     await declare('w', 30);
@@ -90,13 +95,25 @@ const scenarios = {
   async away() {
     await declare('away', 30, { 'x-message-ttl': ttlMs });
     const { load } = workload('', [], [30, 10, 0], { confirm: 200, rate: 200, body: 'random' });
-    const words = [...load, '--queue-prefix', 'away', '--no-declare', '--no-check', '--drain-timeout', 0, '--warmup', 0];
+    const words = [
+      ...load,
+      '--queue-prefix',
+      'away',
+      '--no-declare',
+      '--no-check',
+      '--drain-timeout',
+      0,
+      '--warmup',
+      0,
+    ];
     await follow();
     const running = generator.startEndless(entry(), words);
     for (let step = 0; step <= 6; step++) {
       await sleep((options.seconds * 1000) / 6);
       const memory = east.processes.map(({ pid }) => number(readMemory(pid).anonKib / 1024));
-      console.log(`${step === 0 ? 'following' : 'away'}: ${memory.join(', ')} MiB, disk ${number(diskBytesOf(east.folder) / 1e6)} MB`);
+      console.log(
+        `${step === 0 ? 'following' : 'away'}: ${memory.join(', ')} MiB, disk ${number(diskBytesOf(east.folder) / 1e6)} MB`,
+      );
       for (const process of west.processes) process.signal('SIGSTOP');
     }
     await running.stop();
@@ -106,7 +123,17 @@ const scenarios = {
     await declare('bench.backlog', 1);
     await follow();
     const count = Math.ceil((options.megabytes * 1e6) / 1024);
-    const what = ['--size', 1024, '--body', 'random', '--persistent', '--confirm', 1000, '--queue-prefix', 'bench.backlog'];
+    const what = [
+      '--size',
+      1024,
+      '--body',
+      'random',
+      '--persistent',
+      '--confirm',
+      1000,
+      '--queue-prefix',
+      'bench.backlog',
+    ];
     await generator.run(entry(), [...what, '--no-declare', '--preload', count, '--no-drain'], { withinMs });
     let startMs = performance.now();
     await west.caughtUp();

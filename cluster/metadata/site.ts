@@ -27,7 +27,11 @@ export interface SiteRecord {
   /** Why the last switch was given up. */
   readonly refusal?: string;
   /** The result of the takeover that has made this site active. `keepsCopy` is true if something was left out. */
-  readonly takeover?: { readonly roundTimeMs: number; readonly warnings: readonly string[]; readonly keepsCopy: boolean };
+  readonly takeover?: {
+    readonly roundTimeMs: number;
+    readonly warnings: readonly string[];
+    readonly keepsCopy: boolean;
+  };
 }
 
 const ROW = { component: 'standby', vhost: '', name: 'site' };

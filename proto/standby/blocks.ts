@@ -83,7 +83,12 @@ export type RoundHead =
   /** The body has the added messages of all queues, in their order. `removed` has triples of lane, position and epoch. */
   | {
       readonly type: 'changes';
-      readonly queues: readonly (readonly [queue: number, tap: number, addedCount: number, removed: readonly number[]])[];
+      readonly queues: readonly (readonly [
+        queue: number,
+        tap: number,
+        addedCount: number,
+        removed: readonly number[],
+      ])[];
     }
   /** `live` has pairs of position and epoch for the messages in the lane `to[0]` whose contents were left out. */
   | {

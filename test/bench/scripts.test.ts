@@ -13,6 +13,7 @@ const rate = /\| [1-9][\d,.]*\/s \|/;
 
 const runs: Readonly<Record<string, readonly [words: string, result: RegExp]>> = {
   'amqp10.mjs': [`--only C ${warren}`, rate],
+  'standby.mjs': ['--only lag,takeover --seconds 1 --megabytes 5', /takeover of (\d+) of \1 messages/],
   'backup.mjs': ['--megabytes 5', /\| restore \| [\d.]*[1-9]/],
   'capacity.mjs': [`--nodes 3 --warmup 0 ${once}`, rate],
   'chart.mjs': ['--print', /<\/svg>/],

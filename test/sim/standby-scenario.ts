@@ -20,7 +20,11 @@ const STORM_MS = 3000;
 const CHAIN_COUNT = 8;
 /** A message whose confirm took longer may have been repeated, and be in its queue twice. */
 const PROMPT_MS = 30;
-const deadLettersTo = (queue: string) => [['x-dead-letter-exchange', ''], ['x-dead-letter-routing-key', queue]] as const;
+const deadLettersTo = (queue: string) =>
+  [
+    ['x-dead-letter-exchange', ''],
+    ['x-dead-letter-routing-key', queue],
+  ] as const;
 const JOB_PLANS: readonly QueuePlan[] = [
   { ...QUORUM, name: 'a', arguments: [...deadLettersTo('b'), ['x-delivery-limit', 1_000_000]] },
   { ...MIRRORED, name: 'b', arguments: [...deadLettersTo('c')] },
@@ -54,7 +58,10 @@ class Life {
   client(mode: 'confirm' | 'tx', use: (client: SimAmqpClient) => void): void {
     const again = (): void => this.world.after(1 + this.random.below(100), () => this.client(mode, use));
     const connection = this.world.connect();
-    if (connection === null) return again();
+    if (connection === null) {
+      again();
+      return;
+    }
     const client = new SimAmqpClient(this.world, connection, mode);
     client.onLost = again;
     use(client);
@@ -62,7 +69,7 @@ class Life {
 
   publish(client: SimAmqpClient, queue: string, text: string, onAnswer?: (isConfirmed: boolean) => void): void {
     const body = text.padEnd(this.random.oneIn(200) ? 70_000 : 100);
-    client.publish(queue, { body, headers: {}, priority: null }, onAnswer);
+    client.publish(queue, { body, headers: {}, priority: 0 }, onAnswer);
   }
 
   startChains(client: SimAmqpClient): void {
@@ -104,10 +111,18 @@ class Life {
   fillBacklog(client: SimAmqpClient): void {
     const { world } = this;
     if (this.isResting) return;
-    const entry = { publisher: client, confirmedAtMs: Infinity, isSingle: false, isDelivered: false, isAcknowledged: false, removedAtMs: Infinity };
+    const entry = {
+      publisher: client,
+      confirmedAtMs: Infinity,
+      isSingle: false,
+      isDelivered: false,
+      isAcknowledged: false,
+      removedAtMs: Infinity,
+    };
     const sentAtMs = world.nowMs;
     this.publish(client, 'backlog', String(this.entries.push(entry) - 1), (isConfirmed) => {
-      if (isConfirmed) Object.assign(entry, { confirmedAtMs: world.nowMs, isSingle: world.nowMs - sentAtMs < PROMPT_MS });
+      if (isConfirmed)
+        Object.assign(entry, { confirmedAtMs: world.nowMs, isSingle: world.nowMs - sentAtMs < PROMPT_MS });
     });
     client.after(this.random.below(20), () => this.fillBacklog(client));
   }
@@ -130,7 +145,9 @@ class Life {
 
   check({ roundAtMs, bodies }: Takeover): void {
     const when = `at ${this.world.nowMs}, after the round of ${roundAtMs}`;
-    const alive = new Set(JOB_PLANS.flatMap(({ name }) => bodies.get(name) ?? []).map((body) => Number.parseInt(body, 10)));
+    const alive = new Set(
+      JOB_PLANS.flatMap(({ name }) => bodies.get(name) ?? []).map((body) => Number.parseInt(body, 10)),
+    );
     for (const [index, { confirmedAtMs }] of this.chains.entries()) {
       assert.ok(confirmedAtMs >= roundAtMs || alive.has(index), `the copy has no job of chain ${index} ${when}`);
     }
@@ -141,9 +158,15 @@ class Life {
       const isGone = entry.isSingle && entry.removedAtMs < roundAtMs;
       assert.ok(!isGone || !copied.has(number), `the copy repeats message ${number} ${when}`);
     }
-    const untouched = [...copied].filter((number) => this.entries[number]!.isSingle && !this.entries[number]!.isDelivered);
+    const untouched = [...copied].filter(
+      (number) => this.entries[number]!.isSingle && !this.entries[number]!.isDelivered,
+    );
     for (const numbers of Map.groupBy(untouched, (number) => this.entries[number]!.publisher).values()) {
-      assert.deepEqual(numbers, numbers.toSorted((a, b) => a - b), `the copy has another order ${when}`);
+      assert.deepEqual(
+        numbers,
+        numbers.toSorted((a, b) => a - b),
+        `the copy has another order ${when}`,
+      );
     }
     this.world.tally('standby: takeover checked');
   }
@@ -187,9 +210,10 @@ export async function standby(seed: number): Promise<BrokerWorld> {
   for (const untilMs = world.nowMs + STORM_MS; world.nowMs < untilMs;) {
     await check();
     if (random.oneIn(calm * 80)) killLeader(world, nodes);
-    else if (random.oneIn(calm * 50)) fault(world, random, nodes, ['disk lost']); // it would lose the queue with one replica
+    else if (random.oneIn(calm * 50))
+      fault(world, random, nodes, ['disk lost']); // it would lose the queue with one replica
     else if (random.oneIn(calm * 60)) site.breakLink();
-    else if (random.oneIn(calm * 80)) site.restart();
+    else if (random.oneIn(calm * 90)) site.restart();
   }
   site.isFaulty = false;
   await repair(world, nodes);

@@ -8,7 +8,8 @@ import { allImports, type Import, sourcesBelow, storageExceptions } from './sour
 
 /** Each entry imports only from itself and from the ones after it. Files that are not named come last. */
 const ORDERS = {
-  'storage/': 'standby/ directory/ loss/ segments/ replicas/ raft/ messages/ reclaim/ bodies/ level-files/ database/'.split(' '),
+  'storage/':
+    'standby/ directory/ loss/ segments/ replicas/ raft/ messages/ reclaim/ bodies/ level-files/ database/'.split(' '),
   'cluster/': [
     ...['replicas/', 'membership/', 'raft-driver/', 'transport/', 'time/', 'replication/', 'raft/'],
     ...['policy-source.ts', 'metadata-client.ts', 'metadata/'],

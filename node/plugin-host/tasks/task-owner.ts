@@ -96,7 +96,8 @@ export class TaskOwner {
     const { metadata, nodeId, incarnation, timers, broker } = this.context;
     const { view } = metadata;
     const nowMs = broker.clock.monotonicMs();
-    const isWilling = !this.isStopped && siteOf(view).role === 'active' && view.get('nodes', nodeId)?.drain === undefined;
+    const isWilling =
+      !this.isStopped && siteOf(view).role === 'active' && view.get('nodes', nodeId)?.drain === undefined;
     this.isAwake = false;
     if (this.plans.size + this.owned.size + view.size('tasks') === 0) return;
     if (!this.isStopped) this.timer = timers.after(STEP_MS, () => this.step());

@@ -37,8 +37,10 @@ rejoin <file>\tsaves the messages that the new site has not got, empties this si
   check: ([step = '', file], _options, world) => {
     if (!STEPS.includes(step)) throw new UsageMistake(`standby: expected one of ${STEPS.join(', ')}`);
     const needsFile = step === 'export' || step === 'rejoin';
-    if (needsFile !== (file !== undefined)) throw new UsageMistake(`standby ${step}: expected ${needsFile ? 'a' : 'no'} file`);
-    if (file === '-' && step === 'rejoin') throw new UsageMistake('standby rejoin: expected a file, because a pipe may lose it');
+    if (needsFile !== (file !== undefined))
+      throw new UsageMistake(`standby ${step}: expected ${needsFile ? 'a' : 'no'} file`);
+    if (file === '-' && step === 'rejoin')
+      throw new UsageMistake('standby rejoin: expected a file, because a pipe may lose it');
     if (file === '-' && world.isTerminal) throw new UsageMistake('a backup is binary: redirect the output');
   },
   run: async (context) => {
@@ -55,7 +57,9 @@ rejoin <file>\tsaves the messages that the new site has not got, empties this si
 });
 
 async function call<Result>({ link }: CommandContext, name: string, input: object): Promise<Result> {
-  return JSON.parse(textField(await link.call('RunOperation', { name, inputJson: JSON.stringify(input) }), 'resultJson'));
+  return JSON.parse(
+    textField(await link.call('RunOperation', { name, inputJson: JSON.stringify(input) }), 'resultJson'),
+  );
 }
 
 /** Resolves with the role after the step. */
@@ -82,7 +86,10 @@ async function waitFor(context: CommandContext, isDone: (status: Status) => bool
 
 function progressOf({ role, copy, problem }: Status): string {
   const awaited = copy === null || copy.awaited.length === 0 ? '' : `, for ${queueNames(copy.awaited)}`;
-  const text = role === 'taking-over' ? `Restored ${megabytes(copy?.restored_bytes ?? 0)} so far` : `Waiting in role '${role}'${awaited}`;
+  const text =
+    role === 'taking-over'
+      ? `Restored ${megabytes(copy?.restored_bytes ?? 0)} so far`
+      : `Waiting in role '${role}'${awaited}`;
   // A takeover does not need the other site.
   const isRelevant = problem !== null && !(role === 'taking-over' && problem.startsWith('the other site'));
   return isRelevant ? `${text}: ${problem}` : text;
@@ -92,22 +99,36 @@ async function takeOver(context: CommandContext, step: string): Promise<void> {
   await begin(context, step);
   const status = await waitFor(context, ({ role }) => role !== 'switching' && role !== 'taking-over');
   const { role, refusal, takeover } = status;
-  if (role !== 'active') throw new CommandFailure(ExitCode.temporary, tableCell(`the other site stays active: ${refusal}`));
+  if (role !== 'active')
+    throw new CommandFailure(
+      ExitCode.temporary,
+      tableCell(refusal === null ? 'the switch was given up' : `the other site stays active: ${refusal}`),
+    );
   for (const warning of takeover?.warnings ?? []) context.world.writeErr(`Warning: ${tableCell(warning)}\n`);
   if (context.isJson) show(context, status);
-  else context.print(`This site serves clients.${takeover === null ? '' : ` It has the state of ${takeover.round_time}.`}\n`);
+  else
+    context.print(
+      `This site serves clients.${takeover === null ? '' : ` It has the state of ${takeover.round_time}.`}\n`,
+    );
   if (takeover?.is_complete !== false) return;
-  throw new CommandFailure(ExitCode.data, 'something was left out. The copy is kept: warrenctl standby export saves it');
+  throw new CommandFailure(
+    ExitCode.data,
+    'something was left out. The copy is kept: warrenctl standby export saves it',
+  );
 }
 
 async function exportCopy(context: CommandContext): Promise<void> {
   if ((await save(context, 'ExportCopy')) === Coverage.complete) return;
-  throw new CommandFailure(ExitCode.temporary, 'the file may lack messages of skipped queues: see warrenctl standby status');
+  throw new CommandFailure(
+    ExitCode.temporary,
+    'the file may lack messages of skipped queues: see warrenctl standby status',
+  );
 }
 
 /** A repetition never replaces the file of a site that has begun to empty itself. */
 async function rejoin(context: CommandContext): Promise<void> {
-  if ((await begin(context, 'retire')) !== 'retired') return note(context, 'This site has rejoined already. No file was written');
+  if ((await begin(context, 'retire')) !== 'retired')
+    return note(context, 'This site has rejoined already. No file was written');
   await save(context, 'ExportUnsent');
   await begin(context, 'empty');
 }
@@ -135,10 +156,25 @@ async function save(context: CommandContext, method: string): Promise<number | n
 }
 
 function show(context: CommandContext, status: Status): void {
-  context.print(context.isJson ? `${JSON.stringify(status)}\n` : `${linesOf(status).map((line) => tableCell(line)).join('\n')}\n`);
+  context.print(
+    context.isJson
+      ? `${JSON.stringify(status)}\n`
+      : `${linesOf(status)
+          .map((line) => tableCell(line))
+          .join('\n')}\n`,
+  );
 }
 
-function linesOf({ role, generation, other_role: other, lag_seconds: lag, copy, problem, warnings, takeover }: Status): string[] {
+function linesOf({
+  role,
+  generation,
+  other_role: other,
+  lag_seconds: lag,
+  copy,
+  problem,
+  warnings,
+  takeover,
+}: Status): string[] {
   const lines = [
     `Role: ${role}, generation ${generation}`,
     `Other site: ${other ?? 'does not answer'}`,

@@ -20,10 +20,14 @@ export const standby: BuiltIn = {
   async serve(node, host) {
     const { broker, metadata } = node;
     const own = node.config.read(standbySettings);
-    const started = own.otherSite.length === 0 ? null : await (await import('./site/standby.ts')).Standby.start(node, host, own);
+    const started =
+      own.otherSite.length === 0 ? null : await (await import('./site/standby.ts')).Standby.start(node, host, own);
     const configured = (): Standby => {
       if (started !== null) return started;
-      throw new AdminRefusal('invalid', 'this node knows no other site: set standby.other_site.1 and standby.cookie_file');
+      throw new AdminRefusal(
+        'invalid',
+        'this node knows no other site: set standby.other_site.1 and standby.cookie_file',
+      );
     };
     const { sessionRefusal } = broker;
     broker.sessionRefusal = (identity) => {
@@ -37,7 +41,12 @@ export const standby: BuiltIn = {
       tag: 'administrator',
       isChange: true,
       fields: {
-        step: { type: 'string', isRequired: true, isAudited: true, summary: 'follow, switch, take_over, retire or empty' },
+        step: {
+          type: 'string',
+          isRequired: true,
+          isAudited: true,
+          summary: 'follow, switch, take_over, retire or empty',
+        },
         accept_loss: { type: 'boolean', isAudited: true, summary: 'Goes on although messages would be lost' },
       },
       run: ({ step, accept_loss: acceptsLoss }) => configured().steps.run(step, acceptsLoss),

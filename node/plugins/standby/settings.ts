@@ -3,7 +3,7 @@ import { type PeerAddress, parsePeerAddress } from '../../../cluster/transport/p
 import { compilePattern } from '../../../proto/base/patterns/pattern.ts';
 import type { PluginSettings } from '../../config/plugin-settings.ts';
 import { family, scalar, type ValuesOf } from '../../config/setting.ts';
-import { filledText, listenAddress } from '../../config/values.ts';
+import { filledText, listenAddress, secret } from '../../config/values.ts';
 
 const USUAL_PORT = 25680;
 
@@ -27,6 +27,12 @@ export const standbySettings = {
     type: filledText,
     default: null,
     doc: 'A file with a secret of at least 20 characters that both sites share. It authenticates and encrypts their connections.',
+  }),
+  cookie: scalar({
+    key: 'standby.cookie',
+    type: secret,
+    default: null,
+    doc: 'That secret itself. It applies if there is no file.',
   }),
   listener: scalar({
     key: 'standby.listener',

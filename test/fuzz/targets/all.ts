@@ -33,6 +33,7 @@ import { proxyHeaders } from './proxy-headers.ts';
 import { queueRequests } from './queue-frames.ts';
 import { replicaReports, replicationFrames } from './replication.ts';
 import { segments } from './segments.ts';
+import { standbyBlocks } from './standby.ts';
 import { numbers, pages, queueStates, raftRows } from './storage.ts';
 import { tables } from './tables.ts';
 
@@ -72,6 +73,7 @@ export const targets: readonly Target[] = [
   definitions,
   backupFiles,
   backupPayloads,
+  standbyBlocks,
   certificates,
   revocationLists,
   proxyHeaders,

@@ -17,7 +17,9 @@ test('a site refuses another secret, and a cluster with its secret that it does 
   await Promise.all([east, west, stranger, clone].map((site) => site.start()));
   assert.match(await stranger.refusal('standby', 'follow'), /it has another secret/);
   await clone.control('standby_step', 'follow');
-  await eventually(true, async () => /not at the addresses in standby.other_site/.test(`${(await clone.status()).problem}`));
+  await eventually(true, async () =>
+    /not at the addresses in standby.other_site/.test(`${(await clone.status()).problem}`),
+  );
   assert.match(await clone.refusal('standby', 'export', join(clone.folder, 'file')), /no round is complete/);
   assert.match(await clone.refusal('standby', 'take_over'), /there is no copy/);
   await clone.control('standby', 'take_over', '--accept-loss');

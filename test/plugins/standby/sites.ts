@@ -148,7 +148,11 @@ export function newSecretFile(): string {
 }
 
 /** Returns two sites that are not started yet. @param hosts the address of each site for the other one */
-export async function planSites(context: Context, counts = [1, 1], hosts: readonly string[] = []): Promise<[Site, Site]> {
+export async function planSites(
+  context: Context,
+  counts = [1, 1],
+  hosts: readonly string[] = [],
+): Promise<[Site, Site]> {
   const east = await Site.plan(context, 'east', counts[0]!, hosts[0]);
   const west = await Site.plan(context, 'west', counts[1]!, hosts[1]);
   const secretFile = newSecretFile();

@@ -25,7 +25,8 @@ test('a takeover has the messages that were not removed and the revocations, and
   await fill(channel, 'purged', numbers(3000), 10_000);
   const large = randomBytes(3_000_000);
   channel.sendToQueue('large', large, { persistent: true });
-  for (const priority of [1, 5, 3]) channel.sendToQueue('ranked', Buffer.from(`${priority}`), { persistent: true, priority });
+  for (const priority of [1, 5, 3])
+    channel.sendToQueue('ranked', Buffer.from(`${priority}`), { persistent: true, priority });
   await channel.waitForConfirms();
   await west.caughtUp();
 
@@ -54,7 +55,8 @@ test('a takeover has the messages that were not removed and the revocations, and
   assert.deepEqual([await west.admits('app:secret'), await west.admits('revoked:secret')], [true, false]);
   const onWest = await west.channel(context);
   const contents = [];
-  for (const name of ['jobs', 'rejects', 'ranked', 'purged', 'replay']) contents.push((await drainTexts(onWest, name)).join());
+  for (const name of ['jobs', 'rejects', 'ranked', 'purged', 'replay'])
+    contents.push((await drainTexts(onWest, name)).join());
   assert.deepEqual(contents, ['0,2,3,4', '1,2,3,4', '5,3,1', 'after', '']);
   assert.ok((await drain(onWest, 'large'))[0]!.content.equals(large));
   assert.doesNotMatch(await west.control('list_queues'), /deleted/);
@@ -72,7 +74,10 @@ test('a takeover has the messages that were not removed and the revocations, and
   await west.control('delete_user', 'guest');
   await east.caughtUp();
   await east.control('standby', 'switch');
-  assert.deepEqual([await east.admits('app:secret'), await east.admits(), await west.admits('app:secret')], [true, false, false]);
+  assert.deepEqual(
+    [await east.admits('app:secret'), await east.admits(), await west.admits('app:secret')],
+    [true, false, false],
+  );
   assert.match(await east.control('list_queues', 'name', 'messages'), /^jobs\s+1$/m);
 });
 

@@ -2,13 +2,14 @@
  * A standby that follows a simulated cluster. The rounds, the feeds, the follower and the copy are those of the product.
  * The link between the sites and the questions between the nodes are simulated: they are slow, and sometimes fail.
  */
+
+import type { Timers } from '../../../node/base/timers.ts';
 import { copiedQueues } from '../../../node/plugins/standby/copied.ts';
 import { Copy } from '../../../node/plugins/standby/copy/copy.ts';
 import { exportCopy } from '../../../node/plugins/standby/copy/export.ts';
 import { Follower } from '../../../node/plugins/standby/copy/follower.ts';
 import { type FeedAnswer, type FeedQuestion, Feeds } from '../../../node/plugins/standby/source/feeds.ts';
 import { Rounds } from '../../../node/plugins/standby/source/rounds.ts';
-import type { Timers } from '../../../node/base/timers.ts';
 import { decodeMessages } from '../../../proto/backup/contents.ts';
 import { FrameKind, FrameReader } from '../../../proto/backup/frames.ts';
 import { AddressCache } from '../../../proto/entry/address-cache.ts';
@@ -116,7 +117,15 @@ export class SimStandby {
     };
     const { metadata } = part.metadata.member;
     const ask = (nodeId: string, question: FeedQuestion) => this.ask(part, nodeId, question);
-    const parts = { broker: part.broker!, metadata, timers: timersOf(part), roundMs: ROUND_MS, skipMs: Infinity, ask, send };
+    const parts = {
+      broker: part.broker!,
+      metadata,
+      timers: timersOf(part),
+      roundMs: ROUND_MS,
+      skipMs: Infinity,
+      ask,
+      send,
+    };
     const rounds = new Rounds(parts, { id: String(++this.connectionCount), exclude: null, timeMs: 0, streams: [] });
     metadata.subscribe({ onChanges: (changes) => rounds.rows.onChanges(changes) });
     const follower = await Follower.start(copy, copiedQueues(null), {
@@ -149,7 +158,8 @@ export class SimStandby {
       asker.process.machine.post(part === null ? 1 : QUESTION_MS, () => resolve(null));
       part?.process.machine.post(delayMs(`to ${nodeId}`), () => {
         const answer = this.feedsOf(part).answer(question);
-        if (!this.isFaulty || !random.oneIn(1000)) asker.process.machine.post(delayMs(`from ${nodeId}`), () => resolve(answer));
+        if (!this.isFaulty || !random.oneIn(1000))
+          asker.process.machine.post(delayMs(`from ${nodeId}`), () => resolve(answer));
       });
     });
   }
@@ -160,7 +170,10 @@ export class SimStandby {
       await this.pause(5);
     };
     const { keptBytesMax } = this;
-    return this.feeds.getOrInsertComputed(part, () => new Feeds({ broker: part.broker!, timers: timersOf(part), keptBytesMax, paced }));
+    return this.feeds.getOrInsertComputed(
+      part,
+      () => new Feeds({ broker: part.broker!, timers: timersOf(part), keptBytesMax, paced }),
+    );
   }
 }
 

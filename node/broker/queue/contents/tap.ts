@@ -71,7 +71,7 @@ export class Tap {
     if (!isPersistent || position >= this.gapFrom) return;
     const { freeBytes, isMarked } = this.owner;
     if (position >= this.cutAt && !isMarked) {
-      freeBytes.additions += this.added.get(position)?.message!.memoryBytes ?? 0;
+      freeBytes.additions += this.added.get(position)?.message?.memoryBytes ?? 0;
       this.added.delete(position);
     } else if (freeBytes.removals <= 0) this.forget();
     else {

@@ -4,7 +4,12 @@
  * A complete round is stored in this order: its messages, its definitions, its removals, its time. So a crash leaves a
  * copy that keeps the promises of the time that it has.
  */
-import type { MetadataTables, PolicyDefinition, QueueDefinition, TableName } from '../../../../cluster/metadata/definitions.ts';
+import type {
+  MetadataTables,
+  PolicyDefinition,
+  QueueDefinition,
+  TableName,
+} from '../../../../cluster/metadata/definitions.ts';
 import { MetadataState } from '../../../../cluster/metadata/state.ts';
 import { type Cursor, LAST_PLACE, type RoundEnd } from '../../../../proto/standby/blocks.ts';
 import type { KeyValueDatabase } from '../../../../storage/database/key-value.ts';

@@ -197,7 +197,8 @@ export class Follower {
     const { copy } = this;
     const { store } = copy;
     for (const [name, row] of this.rows) store.put('rows', name, row);
-    for (const { queue, tracking } of this.streams.values()) if (this.queues.has(queue)) store.put('tracking', queue, tracking);
+    for (const { queue, tracking } of this.streams.values())
+      if (this.queues.has(queue)) store.put('tracking', queue, tracking);
     await store.flush();
     for (const [name, row] of this.rows) {
       if (row === null) copy.rows.delete(name);
@@ -225,7 +226,8 @@ export class Follower {
     for await (const [name, removals] of store.entries<Removals>('removals', this.removals.first)) {
       for (const [queue, tap, removed] of removals) {
         if (this.progressOf(queue, tap) === null) continue;
-        for (let i = 0; i < removed.length; i += 3) store.deleteMessage(queue, removed[i]!, removed[i + 1]!, removed[i + 2]!);
+        for (let i = 0; i < removed.length; i += 3)
+          store.deleteMessage(queue, removed[i]!, removed[i + 1]!, removed[i + 2]!);
       }
       store.put('removals', name, null);
       await store.flushIfFull();

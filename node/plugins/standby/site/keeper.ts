@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
 import { nodeNameOf } from '../../../../cluster/metadata/node-names.ts';
-import type { SiteRecord } from '../../../../cluster/metadata/site.ts';
+import type { SiteRecord, SiteRole } from '../../../../cluster/metadata/site.ts';
 import { InvariantViolation } from '../../../../proto/base/invariant.ts';
 import { errorText } from '../../../../proto/base/text/error-text.ts';
 import type { QueueName } from '../../../../proto/standby/blocks.ts';
@@ -17,8 +17,9 @@ import type { CopyFolder } from './copy-folder.ts';
 import { Following } from './following.ts';
 import { LinkEnded } from './link.ts';
 import type { Site } from './site.ts';
-import { deleteVhosts, takeOver } from './takeover.ts';
+import { emptyVhosts, takeOver } from './takeover.ts';
 
+const USES_COPY: readonly SiteRole[] = ['standby', 'switching', 'taking-over'];
 const RETRY_MS = 1000;
 /** An answer between nodes names at most this many queues or policies. */
 const NAMED_MAX = 100;
@@ -71,7 +72,7 @@ export class Keeper {
 
   async status(): Promise<CopyStatus> {
     const { copyId, site } = this;
-    const hasCopy = copyId !== null && ['standby', 'switching', 'taking-over'].includes(site.role);
+    const hasCopy = copyId !== null && USES_COPY.includes(site.role);
     // `run` meets the same fault of the disk, and reports it.
     const copy = hasCopy ? await this.folder?.open(copyId).catch(() => null) : null;
     const state = copy?.state ?? null;
@@ -95,7 +96,7 @@ export class Keeper {
   /** @throws AdminRefusal */
   async export(): Promise<AsyncIterable<Buffer>> {
     const { record, node } = this.site;
-    if (record.copy === undefined || record.role === 'emptying' || record.takeover?.keepsCopy === false) {
+    if (record.copy === undefined || !(USES_COPY.includes(record.role) || record.takeover?.keepsCopy === true)) {
       throw new AdminRefusal('invalid', `this site has no copy of another one: its role is '${record.role}'`);
     }
     if (this.copyId === null || this.folder === null) {
@@ -103,7 +104,8 @@ export class Keeper {
       throw new AdminRefusal('invalid', `the copy is on node ${name}: run the command there`);
     }
     const copy = await this.folder.open(record.copy.id);
-    if (!copy.state?.round) throw new AdminRefusal('unavailable', 'no round is complete yet: see warrenctl standby status');
+    if (!copy.state?.round)
+      throw new AdminRefusal('unavailable', 'no round is complete yet: see warrenctl standby status');
     return exportCopy(copy);
   }
 
@@ -125,7 +127,8 @@ export class Keeper {
       } catch (error) {
         if (error instanceof InvariantViolation) throw error;
         await this.onFault(folder, error);
-        if (site.record === record && !site.signal.aborted) await pause(RETRY_MS, null, { signal: site.signal }).catch(() => {});
+        if (site.record === record && !site.signal.aborted)
+          await pause(RETRY_MS, null, { signal: site.signal }).catch(() => {});
       }
     }
   }
@@ -136,7 +139,7 @@ export class Keeper {
     else if (record.role === 'taking-over') await this.takeOver(folder, copyId, record);
     else if (record.role === 'emptying') {
       await folder.close();
-      await deleteVhosts(site.node);
+      await emptyVhosts(site.node);
       await site.put({ ...record, role: 'standby' });
     } else if (record.takeover?.keepsCopy !== true) await folder.deleteCopy(copyId);
   }
@@ -184,7 +187,10 @@ export class Keeper {
     const { site } = this;
     const copy = await folder.open(copyId);
     if (!copy.state?.round) throw new AdminRefusal('unavailable', 'the copy has no complete round');
-    await folder.saveCursors(copyId, copy.queues().flatMap(({ id }) => (copy.cursors.has(id) ? [[id, copy.cursors.get(id)!] as const] : [])));
+    await folder.saveCursors(
+      copyId,
+      copy.queues().flatMap(({ id }) => (copy.cursors.has(id) ? [[id, copy.cursors.get(id)!] as const] : [])),
+    );
     this.restoredBytes = 0;
     const takeover = await takeOver(site.node, copy, site.signal, (bytes) => {
       this.restoredBytes += bytes;

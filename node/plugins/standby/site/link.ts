@@ -43,7 +43,7 @@ export class Link implements Disposable {
     signal.addEventListener('abort', abort);
     socket.once('close', () => signal.removeEventListener('abort', abort));
     const secured = new Promise<Socket>((resolve, reject) => {
-      const refused = (): void => reject(new LinkEnded('it has another secret in standby.cookie_file, or is no site'));
+      const refused = (): void => reject(new LinkEnded('it has another secret as its standby cookie, or is no site'));
       socket.on('error', reject).on('close', () => reject(new LinkEnded('the connection was closed')));
       socket.once('connect', () => encryptAsClient(socket, key).then(resolve, refused));
     });
@@ -89,7 +89,10 @@ export class Link implements Disposable {
       const block = this.blocks.next().value;
       if (block?.head.type === 'refused') throw new LinkEnded(`it refuses: ${block.head.reason}`);
       if (block !== undefined) return block;
-      const chunk = await within(SILENCE_MS, this.chunks.next().catch(() => ({ done: true, value: null }) as const));
+      const chunk = await within(
+        SILENCE_MS,
+        this.chunks.next().catch(() => ({ done: true, value: null }) as const),
+      );
       if (chunk === null) throw new LinkEnded(`it was silent for ${SILENCE_MS} ms`);
       if (chunk.done === true) throw new LinkEnded('the connection was closed');
       this.blocks = this.reader.push(chunk.value);

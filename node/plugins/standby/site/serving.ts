@@ -76,7 +76,8 @@ export class Serving {
       // A refusal, or a fault of the link or the other site. Neither may stop this one.
       if (error instanceof InvariantViolation) throw error;
       if (error instanceof AdminRefusal) await link.finish({ type: 'refused', reason: error.message });
-      else if (!site.signal.aborted) site.node.log.info(`a connection of the other site has ended: ${errorText(error)}`);
+      else if (!site.signal.aborted)
+        site.node.log.info(`a connection of the other site has ended: ${errorText(error)}`);
     }
   }
 
@@ -93,7 +94,8 @@ export class Serving {
     const { broker, metadata, clock, log } = site.node;
     const send: Rounds['send'] = async (head, body) => {
       // The rounds of a site that is being emptied would empty the copy.
-      if (!['active', 'closing', 'retired'].includes(site.role)) throw new AdminRefusal('invalid', `its role is '${site.role}'`);
+      if (!['active', 'closing', 'retired'].includes(site.role))
+        throw new AdminRefusal('invalid', `its role is '${site.role}'`);
       await link.send(head, body);
     };
     const ask = (nodeId: string, question: FeedQuestion) => this.askFeed(nodeId, question);

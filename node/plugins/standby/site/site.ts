@@ -172,7 +172,9 @@ export class Site {
   async whenClosed(): Promise<string[]> {
     const { metadata, nodeId, questions } = this.node;
     const isClosed = async (id: string): Promise<boolean> =>
-      id === nodeId ? this.isClosed : (await questions?.ask(id, { about: 'standby', ask: 'closed' }))?.['isClosed'] === true;
+      id === nodeId
+        ? this.isClosed
+        : (await questions?.ask(id, { about: 'standby', ask: 'closed' }))?.['isClosed'] === true;
     for (const untilMs = performance.now() + CLOSE_MS; ; await pause(POLL_MS, null, { signal: this.signal })) {
       const nodes = [...metadata.view.rows('nodes')].filter(({ isUp }) => isUp !== false);
       const answers = await Promise.all(nodes.map((node) => isClosed(node.nodeId)));

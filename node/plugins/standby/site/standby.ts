@@ -34,7 +34,12 @@ export class Standby {
     const { broker, stores } = site.node;
     const pace = new ScanPace(() => broker.alarms.isRaised('memory'));
     this.site = site;
-    this.feeds = new Feeds({ broker, timers: new SystemTimers(), keptBytesMax: KEPT_BYTES_MAX, paced: (read) => pace.run(read) });
+    this.feeds = new Feeds({
+      broker,
+      timers: new SystemTimers(),
+      keptBytesMax: KEPT_BYTES_MAX,
+      paced: (read) => pace.run(read),
+    });
     this.keeper = new Keeper(site, stores.dataDir === null ? null : new CopyFolder(stores.dataDir));
     this.steps = new Steps(site, () => this.askKeeper());
     site.copyNews = () => ({ lagMs: lagMsOf(this.known), skippedCount: this.known?.status.skippedCount ?? 0 });
@@ -42,7 +47,7 @@ export class Standby {
 
   /** Resolves when the node may accept clients. @throws StartError */
   static async start(node: ServedNode, host: BuiltInHost, settings: StandbySettings): Promise<Standby> {
-    const key = await readKey(settings.cookieFile);
+    const key = await readKey(settings);
     const stopping = new AbortController();
     const site = new Site(node, settings, key, stopping.signal);
     const standby = new Standby(site);
@@ -81,7 +86,9 @@ export class Standby {
     const { record, node } = this.site;
     if (!hasCopy(record.role)) return (this.known = null);
     const { nodeId } = record.copy!;
-    const answer = await (nodeId === node.nodeId ? this.keeper.status() : node.questions?.ask(nodeId, { about: 'standby', ask: 'copy' }));
+    const answer = await (nodeId === node.nodeId
+      ? this.keeper.status()
+      : node.questions?.ask(nodeId, { about: 'standby', ask: 'copy' }));
     const status = (answer ?? null) as CopyStatus | null; // made by `answerPeer`
     if (status !== null) this.known = { status, atMs: performance.now(), isAnswering: true };
     else this.known &&= { ...this.known, isAnswering: false };
@@ -99,11 +106,15 @@ export class Standby {
 }
 
 /** @throws StartError */
-async function readKey(file: string | null): Promise<Buffer> {
-  if (file === null) throw new StartError('standby.other_site needs standby.cookie_file');
-  const secret = await readCookieFile(file).catch((error: unknown) => {
-    throw new StartError(`standby.cookie_file: ${errorText(error)}`);
-  });
+async function readKey({ cookieFile, cookie }: StandbySettings): Promise<Buffer> {
+  const secret = await (cookieFile === null ? Promise.resolve(cookie?.expose()) : readCookieFile(cookieFile)).catch(
+    (error: unknown) => {
+      throw new StartError(`standby.cookie_file: ${errorText(error)}`);
+    },
+  );
+  if (secret === undefined) throw new StartError('standby.other_site needs standby.cookie_file or standby.cookie');
   if (secret.length >= SECRET_CHARACTERS_MIN) return Buffer.from(`warren-standby ${secret}`);
-  throw new StartError(`standby.cookie_file has ${secret.length} characters: expected at least ${SECRET_CHARACTERS_MIN}`);
+  throw new StartError(
+    `the standby's cookie has ${secret.length} characters: expected at least ${SECRET_CHARACTERS_MIN}`,
+  );
 }

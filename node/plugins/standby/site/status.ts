@@ -36,7 +36,11 @@ export interface Status {
   readonly warnings: readonly string[];
   /** Why the last switch was given up. */
   readonly refusal: string | null;
-  readonly takeover: { readonly round_time: string; readonly warnings: readonly string[]; readonly is_complete: boolean } | null;
+  readonly takeover: {
+    readonly round_time: string;
+    readonly warnings: readonly string[];
+    readonly is_complete: boolean;
+  } | null;
 }
 
 /** The last answer of the node with the copy, with its monotonic time. */
@@ -87,12 +91,17 @@ export function hasCopy(role: SiteRole): boolean {
   return role === 'emptying' || role === 'standby' || role === 'switching' || role === 'taking-over';
 }
 
-function copyOf(site: Site, { round, queueCount, restoredBytes, skipped, awaited }: CopyStatus, node: string): Status['copy'] {
+function copyOf(
+  site: Site,
+  { round, queueCount, restoredBytes, skipped, awaited }: CopyStatus,
+  node: string,
+): Status['copy'] {
   return {
     node,
     round_time: round && timeText(round.timeMs),
     bytes: round?.bytes ?? null,
-    takeover_seconds: round && Math.ceil(round.bytes / RESTORED_BYTES_PER_SECOND + queueCount / RESTORED_QUEUES_PER_SECOND),
+    takeover_seconds:
+      round && Math.ceil(round.bytes / RESTORED_BYTES_PER_SECOND + queueCount / RESTORED_QUEUES_PER_SECOND),
     restored_bytes: restoredBytes,
     skipped,
     awaited,
@@ -104,7 +113,9 @@ function warningsOf({ other, node }: Site, { nodePolicies }: CopyStatus): string
   const missing = other?.news.plugins.filter((name) => !node.plugins.isEnabled(name)) ?? [];
   return [
     ...(missing.length > 0 ? [`these plugins are enabled only on the other site: ${names(missing, 20)}`] : []),
-    ...(nodePolicies.length > 0 ? [`these policies name nodes, and will get any nodes instead: ${names(nodePolicies, 20)}`] : []),
+    ...(nodePolicies.length > 0
+      ? [`these policies name nodes, and will get any nodes instead: ${names(nodePolicies, 20)}`]
+      : []),
   ];
 }
 
@@ -114,7 +125,9 @@ function timeText(wallMs: number): string {
 
 export function metricsOf(status: Status): Metric[] {
   const gauge = (name: string, help: string, value: number | null | undefined): Metric[] =>
-    typeof value === 'number' ? [{ name: `warren_standby_${name}`, type: 'gauge', help, samples: [{ labels: {}, value }] }] : [];
+    typeof value === 'number'
+      ? [{ name: `warren_standby_${name}`, type: 'gauge', help, samples: [{ labels: {}, value }] }]
+      : [];
   return [
     {
       name: 'warren_standby_role',

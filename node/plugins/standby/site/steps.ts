@@ -38,7 +38,7 @@ export class Steps {
   async run(step: string, acceptsLoss: boolean): Promise<{ readonly role: string }> {
     this.site.checkFeature();
     await this.site.node.metadata.catchUp();
-    if (step === 'follow') await this.follow();
+    if (step === 'follow') await this.follow(acceptsLoss);
     else if (step === 'switch') await this.switch(acceptsLoss);
     else if (step === 'take_over') await this.takeOver(acceptsLoss);
     else if (step === 'retire') await this.retire(acceptsLoss);
@@ -47,17 +47,10 @@ export class Steps {
     return { role: this.site.role };
   }
 
-  private async follow(): Promise<void> {
+  private async follow(acceptsLoss: boolean): Promise<void> {
     const { site } = this;
     const { record, node } = site;
-    if (record.role !== 'active') {
-      if (record.copy === undefined) throw this.wrongRole('Use warrenctl standby rejoin');
-      if (node.metadata.view.get('nodes', record.copy.nodeId) !== null) return;
-      // The node with the copy has left the cluster. A takeover may have begun to fill the site.
-      const role = record.role === 'standby' || record.role === 'switching' ? 'standby' : 'emptying';
-      if (record.role === 'taking-over') await this.checkEmpty(false);
-      return site.put({ role, generation: record.generation, copy: this.newCopy() });
-    }
+    if (record.role !== 'active') return this.followAgain(record, acceptsLoss);
     const copy = this.newCopy();
     const other = await site.ask();
     if (other === null) throw new AdminRefusal('no-peer', site.problem!);
@@ -67,6 +60,20 @@ export class Steps {
     const losses = await lossesOf(node, () => false);
     if (losses !== null) throw new AdminRefusal('not-empty', `a standby must be empty, and this site has ${losses}`);
     await site.put({ role: 'standby', generation: other.generation, copy });
+  }
+
+  /** Gives up a switch, or begins a new copy if the node with the old one has left the cluster. */
+  private async followAgain({ role, generation, copy }: SiteRecord, acceptsLoss: boolean): Promise<void> {
+    const { site } = this;
+    if (role === 'closing' || copy === undefined) throw this.wrongRole('Use warrenctl standby rejoin');
+    if (site.node.metadata.view.get('nodes', copy.nodeId) !== null) {
+      if (role === 'taking-over') throw this.wrongRole('Wait for the end of the takeover');
+      if (role === 'switching') await site.put({ role: 'standby', generation, copy });
+      return;
+    }
+    if (role === 'taking-over') await this.checkEmpty(acceptsLoss);
+    const isFilled = role === 'taking-over' || role === 'emptying';
+    await site.put({ role: isFilled ? 'emptying' : 'standby', generation, copy: this.newCopy() });
   }
 
   private async switch(acceptsLoss: boolean): Promise<void> {
@@ -80,7 +87,9 @@ export class Steps {
       throw new AdminRefusal('unavailable', `a switch needs a current copy, but ${lag}: see warrenctl standby status`);
     }
     if (status.skippedCount > 0 && !acceptsLoss) {
-      throw refusal(`the standby may lack messages of ${queueNames(status.skipped)}, which the first site cannot read. ${ACCEPT}`);
+      throw refusal(
+        `the standby may lack messages of ${queueNames(status.skipped)}, which the first site cannot read. ${ACCEPT}`,
+      );
     }
     await this.checkEmpty(acceptsLoss);
     if (site.role === role) await site.put({ role: 'switching', generation, copy: copy!, acceptsLoss });
@@ -88,17 +97,19 @@ export class Steps {
 
   private async takeOver(acceptsLoss: boolean): Promise<void> {
     const { site } = this;
-    const { role, generation, takeover } = site.record;
+    const { role, takeover } = site.record;
     if (role === 'taking-over' || (role === 'active' && takeover !== undefined)) return;
     if (role === 'retired' || role === 'closing') return this.resume(acceptsLoss);
     if (role !== 'standby' && role !== 'switching') throw this.wrongRole('Run the command on the standby');
     const status = await this.askKeeper();
     if (status.round === null) {
-      if (acceptsLoss) return site.put({ role: 'active', generation });
+      if (acceptsLoss) return site.put({ ...site.record, role: 'active' });
       throw refusal('no round is complete, so there is no copy. To serve clients without it, add --accept-loss');
     }
     if (role === 'standby' && isCurrent(status) && (await site.ask())?.role === 'active') {
-      throw refusal('the other site works, and a takeover would lose its latest messages. Use warrenctl standby switch');
+      throw refusal(
+        'the other site works, and a takeover would lose its latest messages. Use warrenctl standby switch',
+      );
     }
     await this.checkEmpty(acceptsLoss);
     if (site.role === role) await site.put(takingOver(site.record, status.source!));
@@ -110,10 +121,13 @@ export class Steps {
     const other = await site.ask();
     const { role, generation, partner } = site.record;
     if (other !== null && other.role !== 'standby' && (partner === undefined || other.clusterId === partner)) {
-      throw refusal(`the other site answers, and its role is '${other.role}'. Finish the switch there, or use warrenctl standby rejoin`);
+      throw refusal(
+        `the other site answers, and its role is '${other.role}'. Finish the switch there, or use warrenctl standby rejoin`,
+      );
     }
     if (role === 'closing') return site.put({ ...site.record, role: 'active' });
-    if (!acceptsLoss) throw refusal(`this site has retired, and lacks the messages that the other one has got since. ${ACCEPT}`);
+    if (!acceptsLoss)
+      throw refusal(`this site has retired, and lacks the messages that the other one has got since. ${ACCEPT}`);
     await site.put({ role: 'active', generation: generation + 1, partner: partner! });
   }
 
@@ -127,10 +141,10 @@ export class Steps {
     if (other.role !== 'active' || other.predecessor !== site.clusterId || other.generation < site.record.generation) {
       throw refusal(`the other site has not taken over from this one: its role is '${other.role}'`);
     }
-    if (site.role !== 'retired') throw this.wrongRole('Both sites have the same generation');
     await site.put({ role: 'retired', generation: other.generation, partner: other.clusterId });
     const open = await site.whenClosed();
-    if (open.length > 0) throw new AdminRefusal('unavailable', `${names(open)} did not close all clients and tasks in time`);
+    if (open.length > 0)
+      throw new AdminRefusal('unavailable', `${names(open)} did not close all clients and tasks in time`);
     const losses = acceptsLoss ? null : await lossesOf(site.node, isSaved);
     if (losses !== null) throw refusal(`the file would lack ${losses}, which are transient. ${ACCEPT}`);
   }
@@ -157,7 +171,8 @@ export class Steps {
     const { record } = site;
     if (record.role === 'emptying' || record.role === 'standby') return;
     if (record !== this.savedRecord) throw refusal('the unsent messages are not saved: use warrenctl standby rejoin');
-    if ((await site.ask())?.role !== 'active') throw new AdminRefusal('no-peer', site.problem ?? 'the other site is not active');
+    if ((await site.ask())?.role !== 'active')
+      throw new AdminRefusal('no-peer', site.problem ?? 'the other site is not active');
     await site.put({ role: 'emptying', generation: record.generation, copy: this.newCopy() });
   }
 

@@ -4,6 +4,7 @@
  */
 import type { Command } from '../../../../cluster/metadata/commands.ts';
 import type { SiteRecord } from '../../../../cluster/metadata/site.ts';
+import type { MetadataView } from '../../../../cluster/metadata-client.ts';
 import { propose } from '../../../admin/metadata-proposer.ts';
 import { AdminRefusal } from '../../../base/admin-refusal.ts';
 import { queueNames, shortened } from '../../../base/words.ts';
@@ -26,7 +27,7 @@ export async function takeOver(
 ): Promise<NonNullable<SiteRecord['takeover']>> {
   const { view } = node.metadata;
   const { timeMs, skipped } = copy.state!.round!;
-  await deleteVhosts(node);
+  await emptyVhosts(node);
   const globals = [...view.rows('parameters')].filter(({ component, vhost }) => component === '' && vhost === '');
   await proposeAll(node, [
     ...Array.from(view.rows('users'), ({ name }): Command => ({ type: 'delete-user', name })),
@@ -49,9 +50,14 @@ export async function takeOver(
         return { notes: [error.message], keepsCopy: true };
       },
     );
+  const definitions = copy.definitions();
+  await deleteOthers(node, definitions);
   // A restore with all access starts every link, also one that was held on the first site.
-  const held = [...copy.definitions().rows('parameters')].filter(({ isHeld }) => isHeld === true);
-  await proposeAll(node, held.map((parameter) => ({ type: 'put-parameter', parameter })));
+  const held = [...definitions.rows('parameters')].filter(({ isHeld }) => isHeld === true);
+  await proposeAll(
+    node,
+    held.map((parameter) => ({ type: 'put-parameter', parameter })),
+  );
   const stale = skipped.length === 0 ? [] : [`the copy of ${queueNames(skipped, 20)} is older than the round`];
   const lines = [...stale, ...notes].flatMap((note) => note.split('\n'));
   if (lines.length > 0) node.log.warn(`the takeover has warnings: ${lines.join(' ')}`);
@@ -59,12 +65,26 @@ export async function takeOver(
   return { roundTimeMs: timeMs, warnings, keepsCopy };
 }
 
-/** Deletes all vhosts with their queues, also protected ones. @throws AdminRefusal */
-export async function deleteVhosts({ metadata }: ServedNode): Promise<void> {
-  for (const { name, isProtected } of [...metadata.view.rows('vhosts')]) {
+/** Deletes all that the vhosts contain. They stay, because a node may import definitions into them at its start. @throws AdminRefusal */
+export async function emptyVhosts({ metadata }: ServedNode): Promise<void> {
+  for (const { isProtected, ...vhost } of [...metadata.view.rows('vhosts')]) {
+    const { name } = vhost;
     if (isProtected === true) await propose(metadata, { type: 'change-vhost', name, changes: { isProtected: false } });
     await propose(metadata, { type: 'delete-vhost', name });
+    await propose(metadata, { type: 'put-vhost', vhost, mode: 'create' });
   }
+}
+
+/** Deletes the vhosts and users that the first site did not have. A node that starts may have created its default user. */
+async function deleteOthers(node: ServedNode, definitions: MetadataView): Promise<void> {
+  const othersIn = (table: 'vhosts' | 'users'): string[] =>
+    Array.from(node.metadata.view.rows(table), ({ name }) => name).filter(
+      (name) => definitions.get(table, name) === null,
+    );
+  await proposeAll(node, [
+    ...othersIn('vhosts').map((name): Command => ({ type: 'delete-vhost', name })),
+    ...othersIn('users').map((name): Command => ({ type: 'delete-user', name })),
+  ]);
 }
 
 async function proposeAll({ metadata }: ServedNode, commands: Command[]): Promise<void> {

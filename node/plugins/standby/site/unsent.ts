@@ -13,7 +13,8 @@ import type { Download } from '../../../admin/operations.ts';
 export async function* unsentOf(backup: Download, view: MetadataView, cursors: ReadonlyMap<number, Cursor>): Download {
   const [reader, writer] = [new FrameReader(), new FrameWriter()];
   const ofFile: (Cursor | undefined)[] = [];
-  const add = ({ vhost, name }: SavedQueue) => ofFile.push(cursors.get(view.get('queues', rowKey(vhost, name))?.id ?? -1));
+  const add = ({ vhost, name }: SavedQueue) =>
+    ofFile.push(cursors.get(view.get('queues', rowKey(vhost, name))?.id ?? -1));
   for await (const part of backup) {
     if (typeof part === 'string') {
       yield part;
@@ -22,7 +23,8 @@ export async function* unsentOf(backup: Download, view: MetadataView, cursors: R
     for (const whole of reader.push(part)) {
       if (whole.kind === FrameKind.header) (await parsePayload<Header>(whole.payload)).queues.forEach(add);
       if (whole.kind === FrameKind.queue) add(await parsePayload(whole.payload));
-      const frame = whole.kind === FrameKind.trailer ? writer.trailer(whole.queue) : reduced(whole, ofFile[whole.queue]);
+      const frame =
+        whole.kind === FrameKind.trailer ? writer.trailer(whole.queue) : reduced(whole, ofFile[whole.queue]);
       if (frame !== null) yield* [writer.head(frame), frame.payload];
     }
   }

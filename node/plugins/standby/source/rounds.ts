@@ -156,7 +156,10 @@ export class Rounds implements StreamLink {
   }
 
   /** Finds the queues whose changes the round lacks. */
-  private review(queues: readonly QueueDefinition[], streams: StreamsSent['results']): Pick<RoundEnd, 'skipped' | 'awaited'> {
+  private review(
+    queues: readonly QueueDefinition[],
+    streams: StreamsSent['results'],
+  ): Pick<RoundEnd, 'skipped' | 'awaited'> {
     const [skipped, awaited]: [QueueName[], QueueName[]] = [[], []];
     const [{ nowMs }, earlier] = [this, this.downSinceMs];
     this.downSinceMs = new Map();

@@ -91,7 +91,10 @@ export class Scanner {
       else if (queue.contents.persistent.count === 0) this.emit(scan, LAST_PLACE, [], NO_BODY);
       else if (scan.state === 'new' && !queue.isOpening && !queue.contents.isPurging) {
         scan.state = 'storing';
-        queue.barrier({ onQueueReply: (_queue, _token, { type }) => (scan.state = type === 'stored' ? 'reading' : 'new') }, 0);
+        queue.barrier(
+          { onQueueReply: (_queue, _token, { type }) => (scan.state = type === 'stored' ? 'reading' : 'new') },
+          0,
+        );
       } else if (scan.state === 'reading') {
         due.push(scan);
         bytes += Math.min(queue.contents.persistent.bytes, SLICE_BYTES_MAX);

@@ -89,7 +89,9 @@ export class StreamRounds {
 
   /** Resolves with null if the stream is deleted, down or slow. */
   private ask<T>(answer: Promise<T>): Promise<T | null> {
-    return this.link.inTime(answer.catch((error: unknown) => (error instanceof Refusal ? null : Promise.reject(error))));
+    return this.link.inTime(
+      answer.catch((error: unknown) => (error instanceof Refusal ? null : Promise.reject(error))),
+    );
   }
 }
 

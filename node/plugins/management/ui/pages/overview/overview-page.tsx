@@ -16,6 +16,7 @@ import { MigrationNotice } from '../links/migration.tsx';
 import { NodesTable } from '../nodes/nodes-table.tsx';
 import type { Listener } from '../nodes/types.ts';
 import { type ClusterHealth, Health } from './health.tsx';
+import { StandbyNotice } from './standby.tsx';
 import './overview.css';
 
 const COUNTED = ['connections', 'channels', 'exchanges', 'queues', 'consumers'] as const;
@@ -71,6 +72,7 @@ export function OverviewPage() {
         {(data) => <Health {...data} />}
       </Loaded>
       {hasTag('administrator') && <MigrationNotice />}
+      {hasTag('monitoring') && <StandbyNotice />}
       <Loaded from={overview}>
         {(data) => (
           <>
