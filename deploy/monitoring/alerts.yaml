@@ -208,6 +208,7 @@ groups:
           description: >-
             Run warrenctl list_mqtt_sessions --offline-for 7d. Remove the sessions with delete_mqtt_sessions,
             or let them expire with mqtt.max_session_expiry_interval_seconds.
+
       - alert: WarrenStandbyLags
         expr: warren_standby_lag_seconds > 60
         for: 1m

@@ -7,6 +7,7 @@ import type { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
 import type { QueueLog } from '../../../../storage/messages/message-store.ts';
 import type { BackupWatch, WatchBudget } from '../contents/backup-watches.ts';
 import type { Contents } from '../contents/contents.ts';
+import type { Tap } from '../contents/tap.ts';
 import { isKept, isPurged, isUnacknowledged, isWaiting } from '../contents/lists.ts';
 import type { LogRequest, LogSlice } from '../contents-owner.ts';
 import type { GroupKey } from '../groups/group-key.ts';
@@ -156,5 +157,19 @@ export class QueueInspector {
 
   leadsNowhere(item: QueuedMessage): boolean {
     return this.contents.pendingDeadLetters.leadsNowhere(item);
+  }
+
+  /** The epoch of this leadership. The definition of the queue may have a later one. */
+  get epoch(): number {
+    return this.contents.intake.epoch;
+  }
+
+  get persistent(): { readonly count: number; readonly bytes: number } {
+    return this.contents.persistent;
+  }
+
+  /** Lets a standby site record the changes of the queue. Null ends that. */
+  setTap(tap: Tap | null): void {
+    this.contents.tap = tap;
   }
 }

@@ -50,7 +50,7 @@ class QueueTap extends Tap {
   isAnnounced = false;
 
   constructor(owner: TapOwner, led: LocalQueue, number: number) {
-    super(owner, led.contents);
+    super(owner, led.inspector);
     this.led = led;
     this.number = number;
   }
@@ -91,14 +91,14 @@ export class Feed implements TapOwner {
   stop(): void {
     this.broker.internalQueues.everyQueueListener = null;
     this.scanner.stop();
-    for (const { led } of this.taps.values()) led.contents.tap = null;
+    for (const { led } of this.taps.values()) led.inspector.setTap(null);
   }
 
   private attach(queue: LocalQueue, isNew: boolean): void {
     if (!this.isCopied(queue.definition)) return;
     const tap = new QueueTap(this, queue, ++this.lastTap);
-    if (!isNew || queue.contents.persistent.count > 0) tap.forget();
-    queue.contents.tap = tap;
+    if (!isNew || queue.inspector.persistent.count > 0) tap.forget();
+    queue.inspector.setTap(tap);
     this.taps.set(queue.id, tap);
   }
 
@@ -109,8 +109,8 @@ export class Feed implements TapOwner {
     const { queuesById } = this.broker.topology;
     let bytes = 0;
     for (const { led } of this.taps.values()) {
-      if (!led.isDeleted) bytes += led.contents.persistent.bytes;
-      else if (queuesById.get(led.id)?.queue.definition.epoch !== led.contents.intake.epoch) this.taps.delete(led.id);
+      if (!led.isDeleted) bytes += led.inspector.persistent.bytes;
+      else if (queuesById.get(led.id)?.queue.definition.epoch !== led.inspector.epoch) this.taps.delete(led.id);
     }
     return bytes;
   }
@@ -192,5 +192,5 @@ export class Feed implements TapOwner {
 
 function announce({ tap, gap }: Taken): TapNews {
   tap.isAnnounced = true;
-  return { queue: tap.led.id, tap: tap.number, epoch: tap.led.contents.intake.epoch, gap };
+  return { queue: tap.led.id, tap: tap.number, epoch: tap.led.inspector.epoch, gap };
 }

@@ -88,8 +88,8 @@ export class Scanner {
     for (const scan of this.scans) {
       const { queue } = scan;
       if (queue.isDeleted) this.scans.delete(scan);
-      else if (queue.contents.persistent.count === 0) this.emit(scan, LAST_PLACE, [], NO_BODY);
-      else if (scan.state === 'new' && !queue.isOpening && !queue.contents.isPurging) {
+      else if (queue.inspector.persistent.count === 0) this.emit(scan, LAST_PLACE, [], NO_BODY);
+      else if (scan.state === 'new' && !queue.isOpening && !queue.inspector.isPurging) {
         scan.state = 'storing';
         queue.barrier(
           { onQueueReply: (_queue, _token, { type }) => (scan.state = type === 'stored' ? 'reading' : 'new') },
@@ -97,7 +97,7 @@ export class Scanner {
         );
       } else if (scan.state === 'reading') {
         due.push(scan);
-        bytes += Math.min(queue.contents.persistent.bytes, SLICE_BYTES_MAX);
+        bytes += Math.min(queue.inspector.persistent.bytes, SLICE_BYTES_MAX);
         if (due.length === READS_MAX || bytes >= READ_BYTES_MAX) break;
       }
     }
@@ -107,13 +107,13 @@ export class Scanner {
   private async read(scan: Scan): Promise<void> {
     const { queue, request, place } = scan;
     const { cursor, until } = request;
-    const lanes = queue.contents.lanes.all().map(({ lane }) => lane);
+    const lanes = queue.inspector.lanes.map(({ lane }) => lane);
     const lane = Math.min(...lanes.filter((one) => one > place[0] || (one === place[0] && place[1] < until)));
     if (lane === Number.POSITIVE_INFINITY) return this.emit(scan, LAST_PLACE, [], NO_BODY);
     const slice = await readLog(queue, lane, { from: Math.max(request.from, lane === place[0] ? place[1] : 0), until });
     if (slice === null || queue.isDeleted) return;
     // A takeover would make a letter without a route ready, and consumers would get all that they have ever rejected.
-    const items = slice.items.filter((it) => it.isPersistent && !queue.contents.pendingDeadLetters.leadsNowhere(it));
+    const items = slice.items.filter((it) => it.isPersistent && !queue.inspector.leadsNowhere(it));
     const { known = [], lacking = [] } = Object.groupBy(items, (item) =>
       cursor !== null && isBehind(cursor, item) ? 'known' : 'lacking',
     );
