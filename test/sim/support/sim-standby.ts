@@ -29,12 +29,14 @@ class LinkEnded extends Error {}
 export interface Takeover {
   /** The time of the world at which the last complete round began. */
   readonly roundAtMs: number;
+  readonly skipped: readonly string[];
   readonly bodies: ReadonlyMap<string, readonly string[]>;
 }
 
 export class SimStandby {
   /** False ends the faults of the link and of the questions. */
   isFaulty = true;
+  skipMs = Infinity;
   private readonly world: BrokerWorld;
   private readonly random: Random;
   private readonly keptBytesMax: number;
@@ -89,7 +91,8 @@ export class SimStandby {
         bodies.get(queues[queue]!.name)!.push(message.body().toString().trimEnd());
       }
     }
-    return { roundAtMs: copy.state!.round!.timeMs, bodies };
+    const { timeMs, skipped } = copy.state!.round!;
+    return { roundAtMs: timeMs, skipped: skipped.map(({ name }) => name), bodies };
   }
 
   private pause(delayMs: number): Promise<void> {
@@ -122,7 +125,7 @@ export class SimStandby {
       metadata,
       timers: timersOf(part),
       roundMs: ROUND_MS,
-      skipMs: Infinity,
+      skipMs: this.skipMs,
       ask,
       send,
     };

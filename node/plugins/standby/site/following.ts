@@ -30,7 +30,7 @@ export class Following {
     const { exclude } = site.settings;
     this.checkDisk();
     using link = await site.call('rounds', signal);
-    await this.accept(site.other!.news);
+    await this.accept(link.news);
     const follower = await Follower.start(copy, copiedQueues(exclude), {
       requestScans: (requests) => link.tell({ type: 'scans', requests }),
       onRound: (end, isComplete, awaited) => this.onRound(end, isComplete, awaited),

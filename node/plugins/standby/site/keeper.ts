@@ -2,7 +2,6 @@
  * Does the work of the stored role on the node that keeps the copy: empties the site, follows the other one, or takes
  * over. Commands only change that role, so the work continues after the end of a command or a restart of the node.
  */
-import { once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
 import { nodeNameOf } from '../../../../cluster/metadata/node-names.ts';
 import type { SiteRecord, SiteRole } from '../../../../cluster/metadata/site.ts';
@@ -116,14 +115,18 @@ export class Keeper {
 
   private async run(folder: CopyFolder): Promise<void> {
     const { site } = this;
-    const stopped = new Promise((resolve) => site.signal.addEventListener('abort', resolve));
+    let changed = Promise.withResolvers<void>();
+    const wake = (): void => changed.resolve();
+    site.watchers.add(wake);
+    site.signal.addEventListener('abort', wake);
     while (!site.signal.aborted) {
-      const [{ changed, record }, { copyId }] = [site, this];
+      const [{ record }, { copyId }] = [site, this];
+      changed = Promise.withResolvers();
       try {
         if (copyId === null) await folder.close();
         else await this.work(folder, copyId, record);
         this.problem = null;
-        await Promise.race([changed, stopped]);
+        await changed.promise;
       } catch (error) {
         if (error instanceof InvariantViolation) throw error;
         await this.onFault(folder, error);
@@ -157,13 +160,12 @@ export class Keeper {
   private async follow(copy: Copy): Promise<void> {
     const { site } = this;
     const ended = new AbortController();
-    const watch = async (): Promise<void> => {
-      const { copyId } = this;
-      const isFollowing = () => (site.role === 'standby' || site.role === 'switching') && this.copyId === copyId;
-      while (isFollowing() && !ended.signal.aborted) await Promise.race([site.changed, once(ended.signal, 'abort')]);
-      ended.abort();
+    const { copyId } = this;
+    const watcher = (): void => {
+      if ((site.role !== 'standby' && site.role !== 'switching') || this.copyId !== copyId) ended.abort();
     };
-    void watch();
+    site.watchers.add(watcher);
+    watcher(); // the role may have changed while the copy was opened
     this.following = new Following(site, copy);
     try {
       await this.following.run(AbortSignal.any([ended.signal, site.signal]));
@@ -172,7 +174,7 @@ export class Keeper {
       await this.saveCursors(copy);
       if (!ended.signal.aborted) throw error;
     } finally {
-      ended.abort();
+      site.watchers.delete(watcher);
       this.following = null;
     }
     await this.saveCursors(copy);

@@ -1,5 +1,7 @@
 /** Counts the messages that a change of roles would lose. A queue that cannot be counted may have some. */
 import type { QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
+import { isInternalQueue } from '../../../../cluster/metadata/internal-queue.ts';
+import { isSaved } from '../../../admin/backup/header.ts';
 import { Slices } from '../../../base/slices.ts';
 import { count, queueNames } from '../../../base/words.ts';
 import type { ServedNode } from '../../../plugin-host/built-in.ts';
@@ -12,9 +14,10 @@ export const ACCEPT = 'To go on without them, add --accept-loss';
  */
 export async function lossesOf(node: ServedNode, isKept: (queue: QueueDefinition) => boolean): Promise<string | null> {
   const survey = node.operations.objects.survey();
-  // An exclusive queue ends with its connection in any case, and the other two kinds have only persistent messages.
+  // An exclusive queue ends with its connection in any case, and a QoS 2 journal has no messages of clients. Only classic
+  // queues have transient messages.
   const queues = [...node.metadata.view.rows('queues')].filter(
-    (queue) => !queue.isExclusive && (queue.type === 'classic' || !isKept(queue)),
+    (queue) => !queue.isExclusive && (isSaved(queue) || !isInternalQueue(queue)) && (queue.type === 'classic' || !isKept(queue)),
   );
   const [holding, uncounted]: [QueueDefinition[], QueueDefinition[]] = [[], []];
   let total = 0;

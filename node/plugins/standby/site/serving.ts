@@ -71,7 +71,7 @@ export class Serving {
       await this.checkCaller(caller);
       if (wants === 'cursors') return await link.finish({ type: 'cursors', cursors: await this.parts.finalCursors() });
       site.checkFeature();
-      await this.runRounds(link, caller, await link.expect('follow'));
+      await this.runRounds(link, caller, welcome.site, await link.expect('follow'));
     } catch (error) {
       // A refusal, or a fault of the link or the other site. Neither may stop this one.
       if (error instanceof InvariantViolation) throw error;
@@ -89,13 +89,16 @@ export class Serving {
     throw new AdminRefusal('no-peer', `the caller is not at the addresses in standby.other_site: ${reason}`);
   }
 
-  private async runRounds(link: Link, caller: SiteNews, request: FollowRequest): Promise<void> {
+  private async runRounds(link: Link, caller: SiteNews, { generation }: SiteNews, request: FollowRequest): Promise<void> {
     const { site } = this.parts;
     const { broker, metadata, clock, log } = site.node;
     const send: Rounds['send'] = async (head, body) => {
       // The rounds of a site that is being emptied would empty the copy.
       if (!['active', 'closing', 'retired'].includes(site.role))
         throw new AdminRefusal('invalid', `its role is '${site.role}'`);
+      // The standby learns the generation when it connects, and its takeover must exceed it.
+      if (site.role === 'active' && site.record.generation !== generation)
+        throw new AdminRefusal('changed', 'it has a new generation');
       await link.send(head, body);
     };
     const ask = (nodeId: string, question: FeedQuestion) => this.askFeed(nodeId, question);

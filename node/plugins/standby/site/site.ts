@@ -22,6 +22,9 @@ const POLL_MS = 50;
 
 export type Wants = Extract<CallHead, { readonly type: 'hello' }>['wants'];
 
+/** A link that the other site has answered. */
+type Call = Link & { readonly news: SiteNews };
+
 export class Site {
   readonly node: ServedNode;
   readonly settings: StandbySettings;
@@ -33,12 +36,13 @@ export class Site {
   problem: string | null = null;
   /** Returns what this site knows about its own copy. */
   copyNews: () => Pick<SiteNews, 'lagMs' | 'skippedCount'> = () => ({ lagMs: null, skippedCount: 0 });
+  /** They are called after each change of the record. */
+  readonly watchers = new Set<() => void>();
   private readonly key: Uint8Array;
   /** The generation of a successor. It applies before the metadata has it, which needs a majority. */
   private replacedBy = -1;
   private nextAddress = 0;
   private closing: Promise<void> | null = null;
-  private change = Promise.withResolvers<void>();
 
   constructor(node: ServedNode, settings: StandbySettings, key: Uint8Array, signal: AbortSignal) {
     this.node = node;
@@ -65,11 +69,6 @@ export class Site {
     return clusterIdOf(this.node.metadata.view);
   }
 
-  /** Resolves at the next change of the record. */
-  get changed(): Promise<void> {
-    return this.change.promise;
-  }
-
   /** @throws AdminRefusal */
   checkFeature(): void {
     if (hasFeature(this.node.metadata.view, 'standby_site')) return;
@@ -92,7 +91,7 @@ export class Site {
   }
 
   /** Calls the other site's nodes in turn, beginning with the one that answered last. @throws LinkEnded */
-  async call(wants: Wants, signal = this.signal): Promise<Link> {
+  async call(wants: Wants, signal = this.signal): Promise<Call> {
     const faults: string[] = [];
     const first = this.nextAddress;
     for (const i of this.settings.otherSite.keys()) {
@@ -131,7 +130,7 @@ export class Site {
     return new LinkEnded(this.problem);
   }
 
-  private async callOne(index: number, wants: Wants, signal: AbortSignal): Promise<Link> {
+  private async callOne(index: number, wants: Wants, signal: AbortSignal): Promise<Call> {
     const address = this.settings.otherSite[index % this.settings.otherSite.length]!;
     let link: Link | null = null;
     try {
@@ -143,7 +142,7 @@ export class Site {
       this.problem = null;
       this.nextAddress = index % this.settings.otherSite.length;
       this.onNews(news);
-      return link;
+      return Object.assign(link, { news });
     } catch (error) {
       link?.[Symbol.dispose]();
       throw new LinkEnded(`${addressText(address)}: ${errorText(error)}`);
@@ -184,8 +183,7 @@ export class Site {
   }
 
   private onRole(): void {
-    this.change.resolve();
-    this.change = Promise.withResolvers();
+    for (const watcher of this.watchers) watcher();
     if (this.role !== 'active') this.closing ??= this.closeClients().finally(() => (this.closing = null));
   }
 
