@@ -77,7 +77,7 @@ test('warrenctl learns arguments, options and help from the node, and prints the
     [
       'list_operations',
       0,
-      /^name\tsummary\n(.*\n)*echo\tReturns its input\nact\tEnds as it is told\n((migration_|\w*_stream).*\n)*$/,
+      /^name\tsummary\n(.*\n)*echo\tReturns its input\nact\tEnds as it is told\n((migration_|standby_|\w*_stream).*\n)*$/,
     ],
     ['echo q', 0, /^vhost\tqueue\tpage_size\tall\twait\tfilter\n\/\tq\t10\tfalse\ttrue\t\n$/],
     [
@@ -223,7 +223,7 @@ test('an invalid declaration or a taken name fails the plugin, and only running 
   }
   assert.match(
     (await control('list_operations -s')).out,
-    /^((?!good_).*\n)*echo\t.*\nact\t.*\n((migration_|\w*_stream).*\n)*$/,
+    /^((?!good_).*\n)*echo\t.*\nact\t.*\n((migration_|standby_|\w*_stream).*\n)*$/,
   );
   await control('plugins disable sample');
   assert.equal((await control('echo q')).code, 64);
