@@ -22,7 +22,6 @@ const options = option.read('node bench/standby.mjs [options]', {
 });
 
 const withinMs = 3_600_000;
-const sampleMs = 100;
 /** Messages that no client consumes expire instead, so each of them crosses the link, and so does its removal. */
 const ttlMs = 2000;
 const workshop = new Workshop();
@@ -49,14 +48,14 @@ async function declare(prefix, count, table = {}) {
   for (let before = 0; cpuOf(east) - before > 0.25; await sleep(500)) before = cpuOf(east);
 }
 
-async function measure(title, load, isFollowed) {
+async function measure(title, load, isFollowed, sampleMs = 100) {
   if (isFollowed) await follow();
   else await west.kill();
   const [startMs, cpu, lags] = [performance.now(), [east, west].map(cpuOf), []];
   let isRunning = true;
   const words = [...load, '--no-declare', '--no-purge', '--warmup', 2, '--duration', options.seconds];
   const running = generator.run(entry(), words, { withinMs }).finally(() => (isRunning = false));
-  for (; isFollowed && isRunning; await sleep(sampleMs)) lags.push(await lagSeconds());
+  for (; isFollowed && isRunning; await Promise.race([sleep(sampleMs), running])) lags.push(await lagSeconds());
   const { published_per_s: rate } = await running;
   const cores = [east, west].map((site, i) => number(((cpuOf(site) - cpu[i]) * 1000) / (performance.now() - startMs)));
   const at = (share) => lags.toSorted((a, b) => a - b)[Math.ceil(share * lags.length) - 1];
@@ -87,9 +86,10 @@ const scenarios = {
   lag: () => expiring('2,000 messages a second', 'lag', 30, 1024, 2000, [true]),
   async W1() {
     await declare('w', 30);
-    for (const isFollowed of [true, false, true, false]) {
-      await measure('W1', [...workloads.W1.load, '--queue-prefix', 'w'], isFollowed);
-    }
+    const load = [...workloads.W1.load, '--queue-prefix', 'w'];
+    await measure('warm-up', load, false);
+    // The questions for the lag would take processor time from the first site.
+    for (const isFollowed of [false, true, true, false]) await measure('W1', load, isFollowed, 2000);
   },
   /** The standby hangs with an open connection, and is then compared with a site that has none. */
   async away() {

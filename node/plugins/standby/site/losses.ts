@@ -17,7 +17,8 @@ export async function lossesOf(node: ServedNode, isKept: (queue: QueueDefinition
   // An exclusive queue ends with its connection in any case, and a QoS 2 journal has no messages of clients. Only classic
   // queues have transient messages.
   const queues = [...node.metadata.view.rows('queues')].filter(
-    (queue) => !queue.isExclusive && (isSaved(queue) || !isInternalQueue(queue)) && (queue.type === 'classic' || !isKept(queue)),
+    (queue) =>
+      !queue.isExclusive && (isSaved(queue) || !isInternalQueue(queue)) && (queue.type === 'classic' || !isKept(queue)),
   );
   const [holding, uncounted]: [QueueDefinition[], QueueDefinition[]] = [[], []];
   let total = 0;

@@ -89,7 +89,12 @@ export class Serving {
     throw new AdminRefusal('no-peer', `the caller is not at the addresses in standby.other_site: ${reason}`);
   }
 
-  private async runRounds(link: Link, caller: SiteNews, { generation }: SiteNews, request: FollowRequest): Promise<void> {
+  private async runRounds(
+    link: Link,
+    caller: SiteNews,
+    { generation }: SiteNews,
+    request: FollowRequest,
+  ): Promise<void> {
     const { site } = this.parts;
     const { broker, metadata, clock, log } = site.node;
     const send: Rounds['send'] = async (head, body) => {
