@@ -9,7 +9,7 @@ import type { Site } from './site.ts';
 
 /** The interval at which each node asks the other site, and the node with the copy. */
 export const WATCH_MS = 2000;
-/** The speed of a takeover on two cores (bench/README.md). */
+/** For a rough estimate of a takeover. The first is the speed of a restore on two cores (bench/README.md). */
 const RESTORED_BYTES_PER_SECOND = 30e6;
 const RESTORED_QUEUES_PER_SECOND = 200;
 
