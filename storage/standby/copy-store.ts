@@ -78,7 +78,7 @@ export class CopyStore {
   }
 
   /** Yields the contents of a queue's messages, about a megabyte at a time. It does not chase new ones. @throws DamageError */
-  async *contents(queue: number): AsyncGenerator<readonly Buffer[]> {
+  async *messages(queue: number): AsyncGenerator<readonly Buffer[]> {
     let [from, until] = [placeKey(queue, [0, 0]), placeKey(queue + 1, [0, 0])];
     for (let isFirst = true; ; isFirst = false) {
       const { pairs, isEnd } = await readSlice(this.database, from, until, READ_BYTES);

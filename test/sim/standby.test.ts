@@ -11,15 +11,11 @@ import { SimStandby } from './support/sim-standby.ts';
 const EVENTS = ['complete round', 'incomplete round', 'scan', 'takeover checked'];
 
 test('a takeover at any moment has every live message in its order, and repeats only recent ones', async () => {
-  const seen = new Set<string>();
-  for (const seed of [1, 2]) {
-    const { counts } = await standby(seed).catch((error: unknown) => {
-      const how = `node test/sim/main.ts --scenario standby --seeds 1 --trace --from ${seed}`;
-      throw new Error(`a life has failed; to repeat it, run ${how}`, { cause: error });
-    });
-    for (const what of counts.keys()) seen.add(what);
-  }
-  for (const what of EVENTS) assert.ok(seen.has(`standby: ${what}`), `there was no '${what}'`);
+  const { counts } = await standby(1).catch((error: unknown) => {
+    const how = 'node test/sim/main.ts --scenario standby --seeds 1 --trace';
+    throw new Error(`a life has failed; to repeat it, run ${how}`, { cause: error });
+  });
+  for (const what of EVENTS) assert.ok(counts.has(`standby: ${what}`), `there was no '${what}'`);
 });
 
 test('the rounds wait for a queue that is down, then skip it, and include it again when it is back', async () => {

@@ -26,7 +26,7 @@ async function* framesOf(copy: Copy): AsyncGenerator<Frame> {
   const trackings = new Map<number, Tracking>();
   for await (const [id, tracking] of copy.store.entries<Tracking>('tracking')) trackings.set(Number(id), tracking);
   for (const [queue, { id, type }] of queues.entries()) {
-    for await (const values of copy.store.contents(id)) {
+    for await (const values of copy.store.messages(id)) {
       if (type !== 'stream') {
         yield { kind: FrameKind.messages, queue, count: values.length, payload: joinEntries(values) };
         continue;
