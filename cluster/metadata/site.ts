@@ -5,7 +5,7 @@
  *   active -> standby -> (switching) -> taking-over -> active
  *   active -> (closing) -> retired -> emptying -> standby
  *
- * Source: docs/decisions/0050-standby-site.md.
+ * Source: docs/decisions/0051-standby-site.md.
  */
 import type { Command } from './commands.ts';
 import { rowKey } from './definitions.ts';

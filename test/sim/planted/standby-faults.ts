@@ -1,4 +1,4 @@
-/** Rules for the rounds of a standby site (docs/decisions/0050-standby-site.md). */
+/** Rules for the rounds of a standby site (docs/decisions/0051-standby-site.md). */
 import type { PlantedFault } from './fault.ts';
 
 export const STANDBY_FAULTS: readonly PlantedFault[] = [

@@ -8,7 +8,7 @@
  * A message that arrives and leaves between a cut and the next mark is forgotten. A tap never delays its queue: without
  * memory, it notes a gap, which the owner must read from the log.
  *
- * Source: docs/decisions/0050-standby-site.md.
+ * Source: docs/decisions/0051-standby-site.md.
  */
 import { QueuedMessage } from '../../../../proto/entry/queued-message.ts';
 

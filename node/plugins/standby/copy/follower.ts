@@ -4,7 +4,7 @@
  *
  * A new connection or a new leader begins with a comparison of the queue, so nothing here outlives the connection.
  *
- * Source: docs/decisions/0050-standby-site.md.
+ * Source: docs/decisions/0051-standby-site.md.
  */
 import type { QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
 import {

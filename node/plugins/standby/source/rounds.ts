@@ -8,7 +8,7 @@
  *
  * Time and the network are injected, so that the simulator can run it.
  *
- * Source: docs/decisions/0050-standby-site.md.
+ * Source: docs/decisions/0051-standby-site.md.
  */
 import type { QueueDefinition } from '../../../../cluster/metadata/definitions.ts';
 import { siteOf } from '../../../../cluster/metadata/site.ts';
