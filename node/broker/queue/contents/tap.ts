@@ -61,7 +61,6 @@ export class Tap {
       this.gapFrom = position;
       return;
     }
-    message!.retain();
     freeBytes.additions -= message!.memoryBytes;
     // The queue may take the content out of its own object.
     this.added.set(position, new QueuedMessage(epoch, position, message, lane, true, bodyBytes, 0, 0));
