@@ -92,6 +92,19 @@ export function offsetsBatch(
   return writer.finish();
 }
 
+/** A kind of batch that is stored as `EntryKind.offsets`. It lets the next message of a copy get at least an offset. */
+export const SKIP = 0x80 | EntryKind.offsets;
+
+/** @param name the publisher of the copy. As with its messages, its id is the last offset that is passed */
+export function skipBatch(name: string, offset: number): Buffer {
+  return offsetsBatch(new Map(), [[name, BigInt(offset - 1)]]).fill(SKIP, 0, 1);
+}
+
+/** Returns the offset of a `skipBatch`. */
+export function skipOffsetOf(batch: Buffer): number {
+  return Number(batch.readBigUInt64BE(batch.length - 8)) + 1;
+}
+
 function readRows(payload: Buffer, onRow: (type: number, name: string, value: bigint) => void): void {
   const reader = new ByteReader(payload, 0, payload.length);
   while (reader.remaining > 0) {

@@ -40,7 +40,10 @@ export interface Header {
 }
 
 /** The payload of a frame `tracking`. The values are decimal. */
-export type SavedTracking = Readonly<Record<'offsets' | 'writers', readonly (readonly [string, string])[]>>;
+export type SavedTracking = Readonly<Record<'offsets' | 'writers', readonly (readonly [string, string])[]>> & {
+  /** The stream had no message below this offset. Only the export of a standby has it. */
+  readonly firstOffset?: number;
+};
 
 /** Returns false for queues that end with their node, and for QoS 2 journals, which refer to positions in other queues. */
 export function isSaved({ isDurable, isExclusive, name }: QueueDefinition): boolean {

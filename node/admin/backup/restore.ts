@@ -316,8 +316,12 @@ export class Restore {
     }
   }
 
-  private async track(stream: Stream, { offsets, writers }: SavedTracking): Promise<void> {
-    // The offsets of a stream that was saved without messages begin at 0 again.
+  private async track(stream: Stream, { offsets, writers, firstOffset = 0 }: SavedTracking): Promise<void> {
+    if (firstOffset > (await stream.streamStatus()).nextOffset) {
+      stream.skipTo(this.writerName, firstOffset);
+      await stream.tracking(); // it answers after the commit
+    }
+    // Without a first offset, a stream that was saved without messages begins at 0 again.
     const isEmpty = (await stream.streamStatus()).nextOffset === 0;
     if (isEmpty && offsets.length > 0) {
       this.notes.add(`${queueNames([stream.definition])} is empty, so its stored offsets were left out`);

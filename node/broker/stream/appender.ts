@@ -10,7 +10,7 @@ import { poison } from '../../../proto/base/bytes/poison.ts';
 import { type Flushable, type TurnQueue, TurnStage } from '../../../proto/base/time/turn-queue.ts';
 import type { Message } from '../../../proto/entry/message.ts';
 import { BatchBuilder } from '../../../proto/stream/batch.ts';
-import { offsetsBatch, TRACKED_NAMES_MAX } from '../../../proto/stream/tracking.ts';
+import { offsetsBatch, skipBatch, TRACKED_NAMES_MAX } from '../../../proto/stream/tracking.ts';
 import { PublishOutcome, type PublishSink, type Queue } from '../queue/queue.ts';
 import { codec } from './chunk-messages.ts';
 import { carrierOf, type Upstream } from './questions.ts';
@@ -165,6 +165,10 @@ export class Appender implements PublishSink, Flushable {
 
   storeSequence(name: string, id: bigint): void {
     this.send(carrierOf([offsetsBatch(new Map(), [[name, id]])]), NOBODY);
+  }
+
+  skipTo(name: string, offset: number): void {
+    this.send(carrierOf([skipBatch(name, offset)]), NOBODY);
   }
 
   private batchFor(name: string, entries: number): OpenBatch {

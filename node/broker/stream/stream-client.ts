@@ -155,6 +155,10 @@ export class StreamClient implements Stream, AppenderOwner, CallsOwner {
     this.appender.storeSequence(name, id);
   }
 
+  skipTo(name: string, offset: number): void {
+    if (this.context.cluster.hasFeature('standby_site')) this.appender.skipTo(name, offset);
+  }
+
   sendAll(): void {
     this.appender.sendAll();
   }

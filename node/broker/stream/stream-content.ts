@@ -19,7 +19,7 @@ import {
   PART_BYTES,
   writeEntryHead,
 } from '../../../proto/stream/entry.ts';
-import { type Checkpoint, readCheckpoint, Tracking } from '../../../proto/stream/tracking.ts';
+import { type Checkpoint, readCheckpoint, SKIP, skipOffsetOf, Tracking } from '../../../proto/stream/tracking.ts';
 import type { StreamLog } from '../../../storage/segments/stream-log.ts';
 import type { StreamSettings } from '../queue/settings/arguments.ts';
 import type { StreamStart, StreamStatus } from '../queue/stream-types.ts';
@@ -164,7 +164,8 @@ export class StreamContent {
    */
   append(batch: Buffer, publisherId: number, sequence: number, wallMs: number, timeMs: number): number {
     const isPlaced = batch[0] === PLACED_CHUNK;
-    const kind = isPlaced ? EntryKind.chunk : (batch[0] as EntryKind);
+    const isSkip = batch[0] === SKIP;
+    const kind = isPlaced ? EntryKind.chunk : isSkip ? EntryKind.offsets : (batch[0] as EntryKind);
     const isNamed = kind === EntryKind.chunk && batch[1] !== 0;
     const payload = isNamed
       ? payloadOf(batch, this.tracking.writers.get(writerOf(batch.subarray(1))) ?? null)
@@ -180,7 +181,7 @@ export class StreamContent {
     this.hasMessageTime = true;
     const initial = kind === EntryKind.chunk && this.appended.nextOffset === 0 ? this.settings.initialOffset : 0;
     const asked = isPlaced ? Number(lastIdOf(payload)) + 1 - readChunk(payload).records : initial;
-    const offset = Math.max(this.appended.nextOffset, asked);
+    const offset = Math.max(this.appended.nextOffset, isSkip ? skipOffsetOf(batch) : asked);
     this.write(kind, payload, publisherId, sequence, offset);
     return this.appended.nextOffset - offset;
   }
@@ -202,7 +203,7 @@ export class StreamContent {
     this.write(EntryKind.snapshot, this.tracking.snapshot(), 0, 0);
   }
 
-  /** @param offset that of the first message of a chunk */
+  /** @param offset that of the first message of a chunk. For another entry, the least offset of the next message */
   private write(kind: EntryKind, payload: Buffer, publisherId: number, sequence: number, offset = 0): void {
     const { writer, timestampMs, timeMs, hasMessageTime } = this;
     const before = this.appended;
@@ -212,7 +213,7 @@ export class StreamContent {
     const offsetBytes = kind === EntryKind.offsets ? ENTRY_HEAD_BYTES + payload.length : 0;
     const after: End = {
       position: position + parts - 1,
-      nextOffset: isChunk ? offset + readChunk(payload).records : before.nextOffset,
+      nextOffset: isChunk ? offset + readChunk(payload).records : Math.max(before.nextOffset, offset),
       lastChunkId: isChunk ? offset : before.lastChunkId,
       bytes: (before.bytes + (isChunk ? payload.length : offsetBytes)) % END_BYTES_RANGE,
     };

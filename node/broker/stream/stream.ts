@@ -96,6 +96,8 @@ export interface Stream extends LiveQueue {
   storeOffset(name: string, offset: bigint | null): void;
   /** Like `storeOffset`, for the highest id of a publisher in a copy of a stream. */
   storeSequence(name: string, id: bigint): void;
+  /** Like `storeOffset`. Leaves the offsets below this one unused in a copy of a stream. @param name its publisher */
+  skipTo(name: string, offset: number): void;
   queryOffset(name: string): Promise<bigint | null>;
   /** Returns the highest publishing id of a named publisher, or null. */
   querySequence(name: string): Promise<bigint | null>;

@@ -44,7 +44,7 @@ export class Follower {
   /** The queues that have had a gap since the round began. */
   private readonly incomplete = new Set<QueueProgress>();
   private requests: ScanRequest[] = [];
-  /** The copied queues according to the latest rows, by id. */
+  /** The streams and the copied queues according to the latest rows, by id. */
   private readonly queues = new Map<number, QueueDefinition>();
   /** These three wait for a complete round. The first rows of a connection replace all stored ones. */
   private readonly rows: Map<string, object | null>;
@@ -165,7 +165,7 @@ export class Follower {
       const before = queueIn(name, this.rows.has(name) ? this.rows.get(name) : this.copy.rows.get(name));
       const after = queueIn(name, row);
       if (before !== null) this.queues.delete(before.id);
-      if (after !== null && this.isCopied(after)) this.queues.set(after.id, after);
+      if (after !== null && (after.type === 'stream' || this.isCopied(after))) this.queues.set(after.id, after);
       if (row === null && !this.copy.rows.has(name)) this.rows.delete(name);
       else this.rows.set(name, row);
     }
@@ -197,8 +197,8 @@ export class Follower {
     const { copy } = this;
     const { store } = copy;
     for (const [name, row] of this.rows) store.put('rows', name, row);
-    for (const { queue, tracking } of this.streams.values())
-      if (this.queues.has(queue)) store.put('tracking', queue, tracking);
+    for (const { queue, tracking, firstOffset } of this.streams.values())
+      if (this.queues.has(queue)) store.put('tracking', queue, { ...tracking, firstOffset });
     await store.flush();
     for (const [name, row] of this.rows) {
       if (row === null) copy.rows.delete(name);

@@ -85,7 +85,7 @@ export class Rounds implements StreamLink {
     this.send = parts.send;
     this.isCopied = copiedQueues(request.exclude);
     this.rows = new ChangedRows(parts.metadata.view);
-    this.streams = new StreamRounds(this, request.streams);
+    this.streams = new StreamRounds(this, request.streams, this.isCopied);
     this.onStandbyTime(request.timeMs);
   }
 
@@ -124,15 +124,19 @@ export class Rounds implements StreamLink {
     const nodes = [...metadata.view.rows('nodes')];
     await Promise.all(nodes.map(({ nodeId }) => this.open(nodeId)));
     const marks = await Promise.all([...this.feeds.values()].map((feed) => this.ask(feed, { step: 'mark' })));
-    await this.streams.mark(this.streamsOf(this.copiedQueues()));
+    await this.streams.mark(this.ledStreams());
 
     const marked = [...this.feeds.values()];
     const isCurrent = await this.catchUp(nodes.every(({ nodeId }) => this.feeds.has(nodeId)));
     const [queues, rows, lastQueueId] = [this.copiedQueues(), this.rows.take(), this.rows.lastQueueId];
+    const led = this.ledStreams();
 
     await Promise.all(marked.flatMap((feed) => [this.ask(feed, { step: 'cut' }), this.forward(feed, false)]));
     for (const head of rows) await this.send(head);
-    const streams = await this.streams.cut(this.streamsOf(queues), (id) => !broker.topology.queuesById.has(id));
+    const streams = await this.streams.cut(
+      led.filter(({ definition }) => this.feeds.has(definition.leader)),
+      (id) => !broker.topology.queuesById.has(id),
+    );
     const { skipped, awaited } = this.review(queues, streams.results);
     await this.send({
       type: 'end',
@@ -188,8 +192,9 @@ export class Rounds implements StreamLink {
   }
 
   /** Leaves out the streams without a running leader, whose questions would wait. */
-  private streamsOf(queues: readonly QueueDefinition[]): Stream[] {
+  private ledStreams(): Stream[] {
     const { queuesById } = this.parts.broker.topology;
+    const queues = [...this.parts.metadata.view.rows('queues')];
     const led = queues.filter(({ type, leader }) => type === 'stream' && this.feeds.has(leader));
     return led.flatMap(({ id }) => queuesById.get(id)?.queue ?? []).filter((queue) => isStream(queue));
   }

@@ -1,12 +1,13 @@
 /**
  * The streams' part of the rounds. They need no taps, because an offset says what the standby has. The node that runs the
- * rounds reads them like a client.
+ * rounds reads them like a client. Of an excluded stream, it sends only the offsets.
  */
 import { encodeChunks } from '../../../../proto/backup/contents.ts';
 import type { RoundHead, Tracking } from '../../../../proto/standby/blocks.ts';
 import { Refusal } from '../../../broker/base/refusal.ts';
 import { SLICE_BYTES_MAX } from '../../../broker/queue/inspection/browser.ts';
 import type { Stream, StreamTracking } from '../../../broker/stream/stream.ts';
+import type { IsCopied } from '../copied.ts';
 
 const STREAMS_AT_ONCE = 16;
 /** After this many bytes in a round, each stream gets only one more read, so that the queues have their turn. */
@@ -26,13 +27,15 @@ export interface StreamsSent {
 
 export class StreamRounds {
   private readonly link: StreamLink;
+  private readonly isCopied: IsCopied;
   /** The next offset that the standby needs, and its last block `stream` as text. */
   private sent: Map<number, { offset: number; text: string }>;
   private marked = new Map<number, Tracking | null>();
   private leftBytes = 0;
 
-  constructor(link: StreamLink, offsets: Iterable<readonly [id: number, offset: number]>) {
+  constructor(link: StreamLink, offsets: Iterable<readonly [id: number, offset: number]>, isCopied: IsCopied) {
     this.link = link;
+    this.isCopied = isCopied;
     this.sent = new Map(Array.from(offsets, ([id, offset]) => [id, { offset, text: '' }]));
   }
 
@@ -54,11 +57,13 @@ export class StreamRounds {
       const tracking = this.marked.get(stream.id); // absent for a stream that was declared since
       const status = tracking === null ? null : await this.ask(stream.streamStatus());
       if (status === null) return;
-      const result = await this.sendChunks(stream, status.nextOffset);
+      const isCopied = this.isCopied(stream.definition);
+      const result = await this.sendChunks(stream, isCopied ? status.nextOffset : 0);
       if (result !== null) results.set(stream.id, result);
-      bytes += status.diskBytes;
+      if (isCopied) bytes += status.diskBytes;
       if (result !== 'sent' || !tracking) return;
-      const head = { type: 'stream', queue: stream.id, firstOffset: status.firstOffset, tracking } as const;
+      const firstOffset = isCopied ? status.firstOffset : status.nextOffset;
+      const head = { type: 'stream', queue: stream.id, firstOffset, tracking } as const;
       const [sent, text] = [this.sent.get(stream.id)!, JSON.stringify(head)];
       if (text !== sent.text) await this.link.send(head);
       sent.text = text;
