@@ -7,6 +7,7 @@
 
 import { hash, randomUUID } from 'node:crypto';
 import { hasFeature, needsFeature } from '../../../cluster/metadata/features.ts';
+import { siteOf } from '../../../cluster/metadata/site.ts';
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import { whenDecided } from '../../access/access.ts';
 import { isLoginOf } from '../../access/user-names.ts';
@@ -122,6 +123,7 @@ export class MessageService {
     if (bytes > maxMessageBytes) {
       throw preconditionFailed(`message size ${bytes} is larger than configured max size ${maxMessageBytes}`);
     }
+    this.checkActive();
     if (broker.alarms.reason !== null) throw unavailable(`publishing is blocked: ${broker.alarms.reason}`);
     return publishOne(session, request, broker.clientMemory);
   }
@@ -323,7 +325,14 @@ export class MessageService {
   private async movingSessionOf(actor: Actor): Promise<Session> {
     const session = await sessionOf(this.parts.broker, actor);
     this.checkServed(actor.vhost);
+    this.checkActive();
     return session;
+  }
+
+  /** Throws if another site serves the clients. */
+  private checkActive(): void {
+    const { role } = siteOf(this.parts.metadata.view);
+    if (role !== 'active') throw unavailable(`this site serves no clients, because its role is '${role}'`);
   }
 
   /** Throws if another broker has the messages of the vhost, as during a migration. */
