@@ -8,7 +8,7 @@
  * Source: docs/decisions/0051-standby-site.md.
  */
 import type { Command } from './commands.ts';
-import { rowKey } from './definitions.ts';
+import { type ParameterDefinition, rowKey } from './definitions.ts';
 import type { Tables } from './features.ts';
 
 export const SITE_ROLES = ['active', 'closing', 'retired', 'emptying', 'standby', 'switching', 'taking-over'] as const;
@@ -36,6 +36,8 @@ export interface SiteRecord {
 
 const ROW = { component: 'standby', vhost: '', name: 'site' };
 export const SITE_KEY = rowKey(ROW.component, ROW.vhost, ROW.name);
+const VISITS_ROW = { ...ROW, name: 'visits' };
+export const VISITS_KEY = rowKey(VISITS_ROW.component, VISITS_ROW.vhost, VISITS_ROW.name);
 const ALONE: SiteRecord = { role: 'active', generation: 0 };
 
 export function siteOf(tables: Tables): SiteRecord {
@@ -45,4 +47,18 @@ export function siteOf(tables: Tables): SiteRecord {
 /** The command needs the feature `standby_site`. */
 export function putSite(site: SiteRecord): Command {
   return { type: 'put-parameter', parameter: { ...ROW, value: site, user: '' } };
+}
+
+/**
+ * Returns a count that rises only while a standby follows, and that the standby copies. So a site with a lower count than
+ * its copy runs on older data, for example on data directories from a snapshot.
+ */
+export function visitsIn(row: ParameterDefinition | null | undefined): number {
+  return (row?.value as number | undefined) ?? 0; // only `countVisit` writes the row
+}
+
+/** The command needs the feature `standby_site`. */
+export function countVisit(tables: Tables): Command {
+  const value = visitsIn(tables.get('parameters', VISITS_KEY)) + 1;
+  return { type: 'put-parameter', parameter: { ...VISITS_ROW, value, user: '' } };
 }

@@ -16,6 +16,8 @@ export interface SiteNews {
   readonly generation: number;
   /** The cluster that this one has replaced, or null. */
   readonly predecessor: string | null;
+  /** See `visitsIn` (cluster/metadata/site.ts). */
+  readonly visits: number;
   readonly plugins: readonly string[];
   /** Of a standby. The lag is null until a round is complete. */
   readonly lagMs: number | null;
@@ -37,7 +39,7 @@ export type CallHead =
   | { readonly type: 'welcome'; readonly site: SiteNews }
   /** Ends the connection. */
   | { readonly type: 'refused'; readonly reason: string }
-  /** Null if the node does not have them. */
+  /** Null if the node does not have them, or they do not prove what the site has got. */
   | { readonly type: 'cursors'; readonly cursors: CursorRows | null }
   | ({ readonly type: 'follow' } & FollowRequest)
   | { readonly type: 'beat'; readonly timeMs: number }

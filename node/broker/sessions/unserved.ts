@@ -101,7 +101,7 @@ export class UnservedClients {
   readonly parts: UnservedParts;
   /** Names the unreachable nodes if this node has been cut off for `CUT_OFF_MS_MIN`. Otherwise empty. */
   cutOff = '';
-  /** The time by which the consumers of other nodes have reported again, after this node had no majority. */
+  /** The time by which the consumers of other nodes have reported again, after this node had no majority or no clients. */
   recoveredAtMs = 0;
   private minoritySinceMs = Number.POSITIVE_INFINITY;
   private cutOffSinceMs = Number.POSITIVE_INFINITY;
@@ -183,6 +183,11 @@ export class UnservedClients {
     return leader === NO_LEADER || this.ended.nodeIds.includes(leader);
   }
 
+  /** Keeps unused durable queues for a while. Call it regularly while their consumers cannot reach them. */
+  awaitConsumers(): void {
+    this.recoveredAtMs = this.parts.clock.monotonicMs() + RECOVERY_MS;
+  }
+
   /** Closes the connections that have waited too long. Call it about every second. */
   check(minority: Minority | null): void {
     const { clock } = this.parts;
@@ -191,7 +196,7 @@ export class UnservedClients {
     this.cutOffSinceMs = minority?.isCutOff === true ? Math.min(this.cutOffSinceMs, nowMs) : Number.POSITIVE_INFINITY;
     this.cutOff = minority !== null && nowMs - this.cutOffSinceMs >= CUT_OFF_MS_MIN ? minority.reason : '';
     this.minoritySinceMs = minority === null ? Number.POSITIVE_INFINITY : Math.min(this.minoritySinceMs, nowMs);
-    if (nowMs - this.minoritySinceMs >= CUT_OFF_MS_MIN) this.recoveredAtMs = nowMs + RECOVERY_MS;
+    if (nowMs - this.minoritySinceMs >= CUT_OFF_MS_MIN) this.awaitConsumers();
     if (minority === null) {
       this.waits.clear();
       return;

@@ -31,7 +31,7 @@ export <file>\twrites the copy as a backup. - is standard output
 switch\tcloses the other site, copies its last messages, and takes over
 take_over\ttakes over from a site that is lost
 rejoin <file>\tsaves the messages that the new site has not got, empties this site, and follows the new one
---accept-loss\tgoes on although the messages that the command has named would be lost
+--accept-loss\tgoes on although the messages or queues that the command has named would be lost
 `,
   args: [1, 2],
   check: ([step = '', file], _options, world) => {

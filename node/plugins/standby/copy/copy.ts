@@ -6,10 +6,12 @@
  */
 import type {
   MetadataTables,
+  ParameterDefinition,
   PolicyDefinition,
   QueueDefinition,
   TableName,
 } from '../../../../cluster/metadata/definitions.ts';
+import { VISITS_KEY, visitsIn } from '../../../../cluster/metadata/site.ts';
 import { MetadataState } from '../../../../cluster/metadata/state.ts';
 import { type Cursor, LAST_PLACE, type RoundEnd } from '../../../../proto/standby/blocks.ts';
 import type { KeyValueDatabase } from '../../../../storage/database/key-value.ts';
@@ -67,10 +69,10 @@ export class Copy {
     this.changedCursors.clear();
   }
 
-  /** Deletes the messages of a queue. A stream keeps those from `offset` on, and its last chunks, which have its next offset. */
+  /** Deletes the messages of a queue. A stream keeps those from `offset` on. */
   async deleteMessages(queue: number, offset: number | null): Promise<void> {
     const { store } = this;
-    const end = offset === null ? LAST_PLACE : ([0, Math.min(offset + 1, this.cursors.get(queue)?.end ?? 0)] as const);
+    const end = offset === null ? LAST_PLACE : ([0, offset + 1] as const);
     for await (const ids of store.ids(queue, [0, 0], end)) {
       for (const { lane, position, epoch } of ids) store.deleteMessage(queue, lane, position, epoch);
       await store.flushIfFull();
@@ -98,6 +100,11 @@ export class Copy {
     this.readerCount++;
     await this.change;
     return { [Symbol.dispose]: () => void this.readerCount-- };
+  }
+
+  /** The count that the first site had in the last complete round. */
+  get visits(): number {
+    return visitsIn(this.rows.get(rowName('parameters', VISITS_KEY)) as ParameterDefinition | undefined); // see `rowName`
   }
 
   queues(): QueueDefinition[] {

@@ -14,6 +14,12 @@ import { Copy } from '../copy/copy.ts';
 
 const WRITE_BUFFER_BYTES = 32 * 1024 * 1024;
 
+/** What the copy had at the takeover. */
+export interface FinalCursors {
+  readonly visits: number;
+  readonly cursors: CursorRows;
+}
+
 export class CopyFolder {
   private readonly path: string;
   private opening: Promise<{ readonly copy: Copy; readonly database: LevelDatabase }> | null = null;
@@ -46,11 +52,11 @@ export class CopyFolder {
     await rm(join(this.path, id), { recursive: true, force: true });
   }
 
-  saveCursors(id: string, cursors: CursorRows): Promise<void> {
+  saveCursors(id: string, cursors: FinalCursors): Promise<void> {
     return writeFileSynced(join(this.path, `${id}.cursors`), JSON.stringify(cursors));
   }
 
-  async cursors(id: string): Promise<CursorRows | null> {
+  async cursors(id: string): Promise<FinalCursors | null> {
     return JSON.parse((await readText(join(this.path, `${id}.cursors`))) ?? 'null');
   }
 

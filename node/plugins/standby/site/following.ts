@@ -52,11 +52,16 @@ export class Following {
     if (this.site.node.broker.alarms.isRaised('disk')) throw new LinkEnded('the node with the copy has a disk alarm');
   }
 
-  private async accept({ version, clusterId, role, generation }: SiteNews): Promise<void> {
+  private async accept({ version, clusterId, role, generation, visits }: SiteNews): Promise<void> {
     const { state } = this.copy;
     if (version > BLOCKS_VERSION) throw new LinkEnded('the other site has a newer release: upgrade this one');
     if (state !== null && state.origin !== clusterId) {
       throw new LinkEnded('another cluster than the copied one answers. Take over, or reset this site to follow it');
+    }
+    if (visits < this.copy.visits) {
+      throw new LinkEnded(
+        'the other site runs on older data than the copy. Take over, or reset this site to follow it',
+      );
     }
     if (role === 'active') await this.copy.setState({ origin: clusterId, generation, round: state?.round ?? null });
     else if (state === null) throw new LinkEnded(`the other site is not active: its role is '${role}'`);

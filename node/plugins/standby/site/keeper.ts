@@ -8,7 +8,7 @@ import type { SiteRecord, SiteRole } from '../../../../cluster/metadata/site.ts'
 import { InvariantViolation } from '../../../../proto/base/invariant.ts';
 import { errorText } from '../../../../proto/base/text/error-text.ts';
 import type { QueueName } from '../../../../proto/standby/blocks.ts';
-import type { CursorRows } from '../../../../proto/standby/calls.ts';
+import type { CursorRows, SiteNews } from '../../../../proto/standby/calls.ts';
 import { AdminRefusal } from '../../../base/admin-refusal.ts';
 import type { Copy, CopyState } from '../copy/copy.ts';
 import { exportCopy } from '../copy/export.ts';
@@ -108,9 +108,13 @@ export class Keeper {
     return exportCopy(copy);
   }
 
-  async finalCursors(): Promise<CursorRows | null> {
+  /** The old site deletes the messages behind these cursors, so they must have arrived in the queues of this site. */
+  async finalCursors(caller: SiteNews): Promise<CursorRows | null> {
     const { copyId, folder, site } = this;
-    return copyId === null || site.role !== 'active' ? null : (folder?.cursors(copyId) ?? null);
+    if (copyId === null || site.role !== 'active' || site.record.takeover?.keepsCopy !== false) return null;
+    const final = (await folder?.cursors(copyId)) ?? null;
+    // A site that runs on older data has given the same positions to other messages.
+    return final === null || caller.visits < final.visits ? null : final.cursors;
   }
 
   private async run(folder: CopyFolder): Promise<void> {
@@ -189,10 +193,10 @@ export class Keeper {
     const { site } = this;
     const copy = await folder.open(copyId);
     if (!copy.state?.round) throw new AdminRefusal('unavailable', 'the copy has no complete round');
-    await folder.saveCursors(
-      copyId,
-      copy.queues().flatMap(({ id }) => (copy.cursors.has(id) ? [[id, copy.cursors.get(id)!] as const] : [])),
-    );
+    const cursors = copy
+      .queues()
+      .flatMap(({ id }) => (copy.cursors.has(id) ? [[id, copy.cursors.get(id)!] as const] : []));
+    await folder.saveCursors(copyId, { visits: copy.visits, cursors });
     this.restoredBytes = 0;
     const takeover = await takeOver(site.node, copy, site.signal, (bytes) => {
       this.restoredBytes += bytes;

@@ -1,5 +1,6 @@
 /** Answers the calls of the other site. On the first site, such a call runs the rounds, and may close the site for a switch. */
 import type { Socket } from 'node:net';
+import { countVisit } from '../../../../cluster/metadata/site.ts';
 import { GuardedListener } from '../../../../cluster/transport/peer/guarded-listener.ts';
 import { encryptAsServer } from '../../../../cluster/transport/shared-key-tls.ts';
 import { InvariantViolation } from '../../../../proto/base/invariant.ts';
@@ -18,13 +19,15 @@ import type { Site } from './site.ts';
 
 const ROUND_MS = 500;
 const SKIP_MS = 60_000;
+/** The standby notices older data of this site if they are at least this much older. */
+const VISIT_MS = 10_000;
 const STRANGERS_MAX = 32;
 
 export interface ServingParts {
   readonly site: Site;
   readonly feeds: Feeds;
   /** Resolves with the cursors that the copy had at the takeover, if this node has stored it. */
-  finalCursors(): Promise<CursorRows | null>;
+  finalCursors(caller: SiteNews): Promise<CursorRows | null>;
 }
 
 export class Serving {
@@ -64,12 +67,14 @@ export class Serving {
     using link = new Link(socket);
     try {
       const { site: caller, wants } = await link.expect('hello');
-      site.onNews(caller);
+      if (this.isNamed(caller)) site.onNews(caller);
+      if (wants !== 'status') await site.node.metadata.catchUp();
       const welcome = { type: 'welcome', site: site.news() } as const;
       if (wants === 'status') return await link.finish(welcome);
       link.tell(welcome);
       await this.checkCaller(caller);
-      if (wants === 'cursors') return await link.finish({ type: 'cursors', cursors: await this.parts.finalCursors() });
+      if (wants === 'cursors')
+        return await link.finish({ type: 'cursors', cursors: await this.parts.finalCursors(caller) });
       site.checkFeature();
       await this.runRounds(link, caller, welcome.site, await link.expect('follow'));
     } catch (error) {
@@ -81,10 +86,15 @@ export class Serving {
     }
   }
 
-  /** The secret is not enough, because a test cluster may have a copy of the standby's configuration. @throws AdminRefusal */
-  private async checkCaller({ clusterId }: SiteNews): Promise<void> {
+  /** The secret is not enough, because a test cluster or a former standby may have it too. */
+  private isNamed({ clusterId }: SiteNews): boolean {
+    return this.parts.site.other?.news.clusterId === clusterId;
+  }
+
+  /** @throws AdminRefusal */
+  private async checkCaller(caller: SiteNews): Promise<void> {
     const { site } = this.parts;
-    if (site.other?.news.clusterId === clusterId || (await site.ask())?.clusterId === clusterId) return;
+    if (this.isNamed(caller) || (await site.ask())?.clusterId === caller.clusterId) return;
     const reason = site.problem ?? 'another cluster answers there';
     throw new AdminRefusal('no-peer', `the caller is not at the addresses in standby.other_site: ${reason}`);
   }
@@ -125,9 +135,14 @@ export class Serving {
         void this.retiring.then((reason) => reason !== null && link.tell({ type: 'stays', reason }));
       }
     };
+    // A fault: there is no majority. The next visit counts again.
+    const visit = (): void => void metadata.propose(countVisit(metadata.view)).catch(() => {});
+    const visits = setInterval(visit, VISIT_MS).unref();
+    visit();
     try {
       await Promise.race([rounds.run(), listen()]);
     } finally {
+      clearInterval(visits);
       if (this.current?.link === link) this.current = null;
     }
   }

@@ -4,7 +4,15 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { hasFeature, needsFeature } from '../../../../cluster/metadata/features.ts';
-import { putSite, SITE_KEY, type SiteRecord, type SiteRole, siteOf } from '../../../../cluster/metadata/site.ts';
+import {
+  putSite,
+  SITE_KEY,
+  type SiteRecord,
+  type SiteRole,
+  siteOf,
+  VISITS_KEY,
+  visitsIn,
+} from '../../../../cluster/metadata/site.ts';
 import { addressText } from '../../../../cluster/transport/peer/address.ts';
 import { errorText } from '../../../../proto/base/text/error-text.ts';
 import { BLOCKS_VERSION } from '../../../../proto/standby/blocks.ts';
@@ -87,7 +95,8 @@ export class Site {
     const { generation, partner = null } = this.record;
     const predecessor = role === 'active' || role === 'closing' || role === 'taking-over' ? partner : null;
     const plugins = this.node.plugins.enabled();
-    return { version: BLOCKS_VERSION, clusterId, role, generation, predecessor, plugins, ...this.copyNews() };
+    const visits = visitsIn(this.node.metadata.view.get('parameters', VISITS_KEY));
+    return { version: BLOCKS_VERSION, clusterId, role, generation, predecessor, visits, plugins, ...this.copyNews() };
   }
 
   /** Calls the other site's nodes in turn, beginning with the one that answered last. @throws LinkEnded */

@@ -57,12 +57,20 @@ export class Standby {
       feeds.stop();
       await keeper.stop();
     });
-    const listener = await new Serving({ site, feeds, finalCursors: () => keeper.finalCursors() }).listen(key);
+    const listener = await new Serving({ site, feeds, finalCursors: (caller) => keeper.finalCursors(caller) }).listen(
+      key,
+    );
     host.onStop(() => listener.stop());
     const port = { interface: settings.listener.host ?? '[::]', port: listener.port };
     node.frontEnds.ports.add({ status: () => ({ ...port, protocol: 'standby', purpose: 'the other site' }) });
     node.questions?.serveAbout('standby', (question) => standby.answerPeer(question));
     host.metrics('standby_metrics', () => metricsOf(statusOf(site, standby.known)));
+    // A queue with x-expires or auto-delete would take its messages with it, although its clients are only kept out.
+    const keepQueues = (): void => {
+      if (site.role !== 'active') node.broker.unserved.awaitConsumers();
+    };
+    site.watchers.add(keepQueues);
+    void standby.repeat(keepQueues);
     // The other site may have taken over while this one was down.
     if (site.role === 'active') await within(CONNECT_MS, site.ask());
     void standby.repeat(() => site.ask());
@@ -75,7 +83,7 @@ export class Standby {
     return statusOf(this.site, this.known);
   }
 
-  private async repeat(step: () => Promise<unknown>): Promise<void> {
+  private async repeat(step: () => unknown): Promise<void> {
     while (!this.site.signal.aborted) {
       await step();
       await pause(WATCH_MS, null, { ref: false });

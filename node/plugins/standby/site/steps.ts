@@ -5,6 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { nodeNameOf } from '../../../../cluster/metadata/node-names.ts';
 import type { SiteRecord } from '../../../../cluster/metadata/site.ts';
+import { totalQueueCount } from '../../../../cluster/metadata-client.ts';
 import type { CursorRows } from '../../../../proto/standby/calls.ts';
 import { isSaved } from '../../../admin/backup/header.ts';
 import type { Download } from '../../../admin/operations.ts';
@@ -15,6 +16,7 @@ import type { CopyStatus } from './keeper.ts';
 import { LinkEnded } from './link.ts';
 import { ACCEPT, lossesOf } from './losses.ts';
 import type { Site } from './site.ts';
+import { hasCopy } from './status.ts';
 import { unsentOf } from './unsent.ts';
 
 /** A standby with less lag follows a site that works. */
@@ -59,6 +61,11 @@ export class Steps {
     if (length > 0) throw refusal(`a standby serves no clients, and this site has ${count(length, 'connection')}`);
     const losses = await lossesOf(node, () => false);
     if (losses !== null) throw new AdminRefusal('not-empty', `a standby must be empty, and this site has ${losses}`);
+    const queueCount = totalQueueCount(node.metadata.view);
+    if (queueCount > 0 && !acceptsLoss) {
+      const what = `a takeover would replace all definitions of this site, which has ${count(queueCount, 'queue')}`;
+      throw new AdminRefusal('not-empty', `${what}. ${ACCEPT}`);
+    }
     await site.put({ role: 'standby', generation: other.generation, copy });
   }
 
@@ -135,6 +142,7 @@ export class Steps {
   private async retire(acceptsLoss: boolean): Promise<void> {
     const { site } = this;
     if (site.record.role === 'emptying' || site.record.role === 'standby') return;
+    if (hasCopy(site.record.role)) throw this.wrongRole('To give up a switch, use warrenctl standby follow');
     this.newCopy();
     const other = await site.ask();
     if (other === null) throw new AdminRefusal('no-peer', site.problem!);
