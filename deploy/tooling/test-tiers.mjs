@@ -96,6 +96,8 @@ export const nightlyTests = [
   'clustered/standby',
   'plugins/standby/guide',
   'plugins/standby/interrupted',
+  'plugins/standby/safety',
+  'plugins/standby/switch',
   'ui/standby',
 
   // Clusters that lose nodes or data. Kept: clustered/replicated, streams and alarms, crash/damage, sim/lying-disks,
