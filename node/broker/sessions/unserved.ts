@@ -196,7 +196,7 @@ export class UnservedClients {
     this.cutOffSinceMs = minority?.isCutOff === true ? Math.min(this.cutOffSinceMs, nowMs) : Number.POSITIVE_INFINITY;
     this.cutOff = minority !== null && nowMs - this.cutOffSinceMs >= CUT_OFF_MS_MIN ? minority.reason : '';
     this.minoritySinceMs = minority === null ? Number.POSITIVE_INFINITY : Math.min(this.minoritySinceMs, nowMs);
-    if (nowMs - this.minoritySinceMs >= CUT_OFF_MS_MIN) this.awaitConsumers();
+    if (nowMs - this.minoritySinceMs >= CUT_OFF_MS_MIN) this.recoveredAtMs = nowMs + RECOVERY_MS;
     if (minority === null) {
       this.waits.clear();
       return;

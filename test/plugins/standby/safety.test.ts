@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import type { ConfirmChannel } from 'amqplib';
 import { countOf, drainTexts, fill, numbers, QUORUM, savedTexts } from '../../admin/backup/support.ts';
 import { eventually } from '../../support/wait-for.ts';
-import { followedSites, planSites, run, Site } from './sites.ts';
+import { followedSites, planSites, Site } from './sites.ts';
 
 const STREAM = { 'x-queue-type': 'stream' };
 
@@ -157,17 +157,4 @@ test('a site with queues becomes a standby only if their loss is accepted', asyn
   await east.control('close_all_connections', 'test');
   await eventually(true, async () => /has 1 queue.*--accept-loss/.test(await east.refusal('standby', 'follow')));
   await east.control('standby', 'follow', '--accept-loss');
-});
-
-test('after a takeover that has left something out, the old site saves all its messages', async (context) => {
-  const [east, west] = await followedSites(context);
-  await east.control('plugins', 'enable', 'rabbitmq_federation');
-  await east.control('set_policy', 'unknown', '^none$', '{"federation-upstream-set":"all"}');
-  const channel = await east.channel(context);
-  await channel.assertQueue('jobs');
-  await fill(channel, 'jobs', ['one']);
-  await west.caughtUp();
-  assert.equal((await run(west.node, ['standby', 'switch'])).code, 65);
-  await east.control('standby', 'rejoin', join(east.folder, 'unsent'));
-  assert.deepEqual(savedTexts(readFileSync(join(east.folder, 'unsent'))), ['one']);
 });

@@ -36,6 +36,7 @@ test('a takeover has the messages that were not removed and the revocations, and
   channel.ack(done);
   channel.reject(rejected, false);
   await channel.purgeQueue('purged');
+  await west.caughtUp(); // a message that arrives during a comparison is saved as unsent too
   await fill(channel, 'purged', ['after']);
   await channel.deleteQueue('deleted');
   await east.control('delete_user', 'revoked');
