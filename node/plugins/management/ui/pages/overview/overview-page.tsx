@@ -16,7 +16,7 @@ import { MigrationNotice } from '../links/migration.tsx';
 import { NodesTable } from '../nodes/nodes-table.tsx';
 import type { Listener } from '../nodes/types.ts';
 import { type ClusterHealth, Health } from './health.tsx';
-import { StandbyNotice } from './standby.tsx';
+import { type SiteStatus, StandbyNotice } from './standby.tsx';
 import './overview.css';
 
 const COUNTED = ['connections', 'channels', 'exchanges', 'queues', 'consumers'] as const;
@@ -57,6 +57,7 @@ export function OverviewPage() {
   const call = inVhost('explain/cluster');
   const health = useApi<ClusterHealth>(call);
   const overview = useApi<Overview>(withQuery('overview', historyQuery('lengths', 'msg_rates', 'node_stats')));
+  const { data: site } = useApi<SiteStatus | null>(hasTag('monitoring') ? 'operations/standby_status' : null);
   return (
     <Page
       title={health.data === null && health.error !== null ? 'Overview' : null}
@@ -72,11 +73,11 @@ export function OverviewPage() {
         {(data) => <Health {...data} />}
       </Loaded>
       {hasTag('administrator') && <MigrationNotice />}
-      {hasTag('monitoring') && <StandbyNotice />}
+      {site !== null && <StandbyNotice {...site} />}
       <Loaded from={overview}>
         {(data) => (
           <>
-            <Traffic {...data} />
+            <Traffic {...data} servesClients={site === null || site.role === 'active'} />
             {hasTag('monitoring') && (
               <Section title="Nodes">
                 <NodesTable />
@@ -99,12 +100,13 @@ function Traffic({
   churn_rates,
   listeners,
   node,
-}: Overview) {
+  servesClients,
+}: Overview & { readonly servesClients: boolean }) {
   const port = listeners?.find((one) => one.node === node && one.protocol === 'amqp')?.port;
   const charts = [messageRates(message_stats), backlog(queue_totals), ...(showsChurn.value ? churn(churn_rates) : [])];
   return (
     <>
-      {object_totals.queues + object_totals.connections === 0 && port !== undefined && (
+      {servesClients && object_totals.queues + object_totals.connections === 0 && port !== undefined && (
         <Empty title="No client is connected" command={`amqp://${location.hostname}:${port}`}>
           Connect an application to this address. Its queues and traffic will appear here.
         </Empty>

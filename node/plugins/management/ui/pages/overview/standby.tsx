@@ -1,5 +1,4 @@
 /** Shows the role of this site and the lag of the standby, on a cluster that knows another site. */
-import { useApi } from '../../api/use-api.ts';
 import { Badge } from '../../components/text.tsx';
 import { formatDuration, plural } from '../../format.ts';
 
@@ -7,7 +6,7 @@ import { formatDuration, plural } from '../../format.ts';
 const LAG_SECONDS_MAX = 60;
 
 /** A part of the response of `standby_status`. */
-interface Status {
+export interface SiteStatus {
   readonly role: string;
   readonly other_role: string | null;
   readonly lag_seconds: number | null;
@@ -15,14 +14,12 @@ interface Status {
   readonly problem: string | null;
 }
 
-export function StandbyNotice() {
-  const { data } = useApi<Status | null>('operations/standby_status');
-  if (!data) return null;
-  const { role, other_role: other, lag_seconds: lag, skipped_count: skipped, problem } = data;
+export function StandbyNotice(status: SiteStatus) {
+  const { role, other_role: other, lag_seconds: lag, skipped_count: skipped, problem } = status;
   const isTwiceActive = role === 'active' && other === 'active';
-  const isWell = lag !== null && lag <= LAG_SECONDS_MAX && skipped === 0 && !isTwiceActive;
+  const isWell = other !== null && lag !== null && lag <= LAG_SECONDS_MAX && skipped === 0 && !isTwiceActive;
   return (
-    <p role="status" aria-label="Standby site">
+    <p role="note" aria-label="Standby site">
       <Badge tone={isWell ? null : 'warn'}>This site: {role}</Badge>{' '}
       {other === null ? 'The other site does not answer.' : `The other site is ${other}.`}{' '}
       {lag === null ? 'No complete copy is known.' : `The copy is ${formatDuration(lag * 1000)} old.`}
