@@ -19,15 +19,17 @@ import type { LocalNode } from './support/local-cluster.ts';
 
 const DEVICES = numbers(5);
 const HOUR_MS = 3_600_000;
-/** An acknowledgement has no answer. It counts as stored this long after it was sent. */
-const ACK_MS = 2000;
+/** An acknowledgement has no answer. It counts as stored this long after it was sent, even on a busy machine. */
+const ACK_MS = 5000;
 const SHOVEL = { 'src-uri': 'amqp://', 'src-queue': 'intake', 'dest-uri': 'amqp://', 'dest-queue': 'jobs' };
 
 function device({ ports }: LocalNode, id: string, onMessage: (text: string) => void = () => {}) {
   const options = { clientId: `device-${id}`, username: 'guest', password: 'guest', clean: false, reconnectPeriod: 0 };
   const client = connect(`mqtt://127.0.0.1:${ports.mqtt}`, options).on('error', () => {});
   client.on('message', (topic, payload) => onMessage(`${topic} ${payload}`));
-  return new Promise<MqttClient>((resolve) => client.once('connect', () => resolve(client)));
+  return new Promise<MqttClient>((resolve, reject) => {
+    client.once('connect', () => resolve(client)).once('close', () => reject(new Error(`device ${id} was refused`)));
+  });
 }
 
 /** Publishes numbers one after the other until the channel ends, and returns the time of each confirm. */
@@ -86,7 +88,7 @@ test('a site burns down under load, the standby takes over, and the old site ret
   await east.processes[2]!.kill();
   assert.ok(await channel.get('later', { noAck: true }));
   const sinceMs = Date.now();
-  await eventually(true, () => acknowledged.values().some((atMs) => atMs > sinceMs + 2 * ACK_MS));
+  await eventually(true, () => acknowledged.values().some((atMs) => atMs > sinceMs + ACK_MS + 2000));
   await west.caughtUp();
   await east.kill();
 

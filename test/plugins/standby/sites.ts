@@ -167,5 +167,6 @@ export async function followedSites(context: Context, ofStandby: Settings = {}):
   west.settings = { ...west.settings, ...ofStandby };
   await Promise.all([east.start(), west.start()]);
   await west.control('standby', 'follow');
+  await west.caughtUp(); // `follow` waits only five seconds for the first round
   return [east, west];
 }
