@@ -1,6 +1,6 @@
-// Measures a standby site with two clusters of three nodes: `node bench/standby.mjs SCENARIO...`, after `npm run build`.
+// Measures a standby site with two clusters of three nodes: `node bench/standby.mjs --only LIST`, after `npm run build`.
 // All queues are quorum queues. The script adds no delay: route the two addresses of --hosts through a slow link.
-import { writeFileSync } from 'node:fs';
+import { readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'amqplib';
@@ -8,16 +8,16 @@ import { planSites } from '../test/plugins/standby/sites.ts';
 import { workload, workloads } from './cluster/workloads.mjs';
 import { describeMachine, number } from './support/figures.mjs';
 import { LoadGenerator } from './support/load.mjs';
-import { cpuSecondsOf, diskBytesOf, readMemory } from './support/memory.mjs';
+import { cpuSecondsOf, readMemory } from './support/memory.mjs';
 import * as option from './support/option-table.mjs';
 import { Workshop } from './support/workshop.mjs';
 
 const options = option.read('node bench/standby.mjs [options]', {
-  only: option.text('LIST', 'scenarios, with commas: queues, lag, W1, away, takeover', 'lag,W1'),
+  only: option.text('LIST', 'scenarios, with commas: queues, lag, W1, away, alone, takeover', 'lag,W1'),
   hosts: option.text('A,B', 'the addresses at which the first site and the standby listen', '127.0.0.1,127.0.0.1'),
   seconds: option.seconds(10),
   queues: option.whole(10_000, 'queues of the scenario queues, which gets 10 MB/s'),
-  size: option.whole(10_000, 'bytes of a body in that scenario'),
+  size: option.whole(10_000, 'bytes of a body in the scenarios queues, away, alone and takeover'),
   megabytes: option.whole(1000, 'backlog of the scenario takeover'),
 });
 
@@ -73,11 +73,48 @@ async function follow() {
   await west.caughtUp();
 }
 
+/** Waits for a complete round that begins after the call. A large backlog takes longer than `caughtUp` waits. */
+async function secondsUntilRound() {
+  const sinceMs = Date.now();
+  while (!(Date.parse((await west.status()).copy?.round_time) > sinceMs)) await sleep(200);
+  return number((Date.now() - sinceMs) / 1000);
+}
+
+/** Prints the most memory of each node of the first site during that time, and the largest size of all their files. */
+async function printPeaks(title, seconds) {
+  let [memory, bytes] = [[0, 0, 0], 0];
+  for (const untilMs = performance.now() + seconds * 1000; performance.now() < untilMs; await sleep(250)) {
+    memory = east.processes.map(({ pid }, i) => Math.max(memory[i], readMemory(pid).anonKib / 1024));
+    const paths = readdirSync(east.folder, { recursive: true }).map((name) => join(east.folder, name));
+    bytes = Math.max(bytes, sum(paths.map((path) => statSync(path, { throwIfNoEntry: false })?.size ?? 0)));
+  }
+  console.log(`${title}: memory ${memory.map((it) => number(it)).join(', ')} MiB, files ${number(bytes / 1e6)} MB`);
+}
+
 async function expiring(title, prefix, queues, size, perSecond, runs) {
   await declare(prefix, queues, { 'x-message-ttl': ttlMs });
   const { load } = workload('', [], [queues, 10, 0], { size, confirm: 200, rate: perSecond / 10, body: 'random' });
   const words = [...load, '--queue-prefix', prefix, '--no-check', '--drain-timeout', 0];
   for (const isFollowed of runs) await measure(title, words, isFollowed);
+}
+
+/**
+ * Prints the size of the first site under load, while its standby hangs without closing the connection. The memory of a
+ * new node also grows without a standby, so compare two runs.
+ */
+async function growth(hasStandby) {
+  await declare('away', 30, { 'x-message-ttl': ttlMs });
+  const { load } = workload('', [], [30, 10, 0], { size: options.size, confirm: 200, rate: 100, body: 'random' });
+  const words = ['--queue-prefix', 'away', '--no-declare', '--no-check', '--drain-timeout', 0, '--warmup', 0];
+  await west.kill();
+  const running = generator.startEndless(entry(), [...load, ...words]);
+  for (let step = 0; step < 2; step++) await printPeaks('warm-up', options.seconds / 6);
+  if (hasStandby) await follow();
+  await printPeaks(hasStandby ? 'followed' : 'alone', options.seconds / 12);
+  if (hasStandby) for (const process of west.processes) process.signal('SIGSTOP');
+  for (let step = 0; step < 6; step++) await printPeaks(hasStandby ? 'away' : 'alone', options.seconds / 6);
+  console.log(`clients published ${number((await running.stop()).published_per_s)}/s`);
+  await west.kill();
 }
 
 const scenarios = {
@@ -91,55 +128,21 @@ const scenarios = {
     // The questions for the lag would take processor time from the first site.
     for (const isFollowed of [false, true, true, false]) await measure('W1', load, isFollowed, 2000);
   },
-  /** The standby hangs with an open connection, and is then compared with a site that has none. */
-  async away() {
-    await declare('away', 30, { 'x-message-ttl': ttlMs });
-    const { load } = workload('', [], [30, 10, 0], { confirm: 200, rate: 200, body: 'random' });
-    const words = [
-      ...load,
-      '--queue-prefix',
-      'away',
-      '--no-declare',
-      '--no-check',
-      '--drain-timeout',
-      0,
-      '--warmup',
-      0,
-    ];
-    await follow();
-    const running = generator.startEndless(entry(), words);
-    for (let step = 0; step <= 6; step++) {
-      await sleep((options.seconds * 1000) / 6);
-      const memory = east.processes.map(({ pid }) => number(readMemory(pid).anonKib / 1024));
-      console.log(
-        `${step === 0 ? 'following' : 'away'}: ${memory.join(', ')} MiB, disk ${number(diskBytesOf(east.folder) / 1e6)} MB`,
-      );
-      for (const process of west.processes) process.signal('SIGSTOP');
-    }
-    await running.stop();
-    await west.kill();
-  },
+  away: () => growth(true),
+  alone: () => growth(false),
   async takeover() {
     await declare('bench.backlog', 1);
     await follow();
-    const count = Math.ceil((options.megabytes * 1e6) / 1024);
-    const what = [
-      '--size',
-      1024,
-      '--body',
-      'random',
-      '--persistent',
-      '--confirm',
-      1000,
-      '--queue-prefix',
-      'bench.backlog',
-    ];
-    await generator.run(entry(), [...what, '--no-declare', '--preload', count, '--no-drain'], { withinMs });
-    let startMs = performance.now();
-    await west.caughtUp();
-    console.log(`the copy was complete ${number((performance.now() - startMs) / 1000)} s after the last publish`);
+    const count = Math.ceil((options.megabytes * 1e6) / options.size);
+    const what = ['--size', options.size, '--body', 'random', '--persistent', '--confirm', 1000, '--preload', count];
+    const where = ['--queue-prefix', 'bench.backlog', '--no-declare', '--no-drain'];
+    await generator.run(entry(), [...what, ...where], { withinMs });
+    console.log(`the copy was complete ${await secondsUntilRound()} s after the last publish`);
+    await west.processes[0].kill();
+    await west.start();
+    console.log(`after a restart of the standby, the comparison took ${await secondsUntilRound()} s`);
     await east.kill();
-    startMs = performance.now();
+    const startMs = performance.now();
     await west.control('standby', 'take_over');
     const client = await connect(`amqp://127.0.0.1:${west.nodes[2].ports.amqp}`);
     const { messageCount } = await (await client.createChannel()).checkQueue('bench.backlog0');
