@@ -118,8 +118,8 @@ export class Follower {
       const progress = this.progressOf(queue, tap);
       if (progress === null || addedCount === 0) continue;
       for (const entry of added) this.copy.store.putMessage(queue, entry, entry.parts);
-      if (!progress.isComplete) continue;
-      this.copy.setCursor(queue, { epoch: progress.epoch, end: added.at(-1)!.position + 1, lanes: {} });
+      progress.addedEnd = added.at(-1)!.position + 1;
+      if (progress.isComplete) this.copy.setCursor(queue, { epoch: progress.epoch, end: progress.addedEnd, lanes: {} });
     }
     this.removeLater(queues.filter((row) => row[3].length > 0).map(([queue, tap, , removed]) => [queue, tap, removed]));
   }

@@ -15,6 +15,8 @@ export class QueueProgress {
   scan: Gap | null = null;
   /** True while the copy has nothing to compare, because it has had no message of this queue before the tap. */
   isBlank: boolean;
+  /** The position after the last message that the tap has sent. */
+  addedEnd = 0;
   private gaps: Gap[] = [];
 
   constructor({ queue, tap, epoch }: TapNews, isBlank: boolean) {
@@ -58,9 +60,9 @@ export class QueueProgress {
     return { ...cursor, lanes: { ...cursor.lanes, [lane]: reached } };
   }
 
-  /** Ends the scan, and returns the cursor. */
+  /** Ends the scan, and returns the cursor, which includes the messages that the tap has sent meanwhile. */
   afterScan(cursor: Cursor): Cursor {
-    const reached = this.beforeGaps(this.scan!.until);
+    const reached = this.beforeGaps(Math.max(this.scan!.until, this.addedEnd));
     this.scan = null;
     this.isBlank = false;
     return { epoch: this.epoch, end: cursor.epoch === this.epoch ? Math.max(cursor.end, reached) : reached, lanes: {} };
