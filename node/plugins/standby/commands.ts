@@ -1,4 +1,5 @@
 /** The command `warrenctl standby`. The nodes do the work; this file begins it, waits for it, and writes the files. */
+import { renameSync, statSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { BadBackup, Coverage, FrameReader } from '../../../proto/backup/frames.ts';
 import { errorText } from '../../../proto/base/text/error-text.ts';
@@ -129,8 +130,23 @@ async function exportCopy(context: CommandContext): Promise<void> {
 async function rejoin(context: CommandContext): Promise<void> {
   if ((await begin(context, 'retire')) !== 'retired')
     return note(context, 'This site has rejoined already. No file was written');
+  keepEarlierFile(context);
   await save(context, 'ExportUnsent');
   await begin(context, 'empty');
+}
+
+/** The file of an earlier rejoin can be the only copy of its messages. */
+function keepEarlierFile(context: CommandContext): void {
+  const path = context.args[1]!;
+  try {
+    const stats = statSync(path, { throwIfNoEntry: false });
+    if (stats?.isFile() !== true || stats.size === 0) return;
+    const earlierPath = `${path}.${stats.mtime.toISOString().replaceAll(/[-:]/g, '')}`;
+    renameSync(path, earlierPath);
+    note(context, `The existing file is kept as ${earlierPath}`);
+  } catch (error) {
+    throw new CommandFailure(ExitCode.output, `${path}: ${errorText(error)}`);
+  }
 }
 
 /** Writes the backup that a method returns, and verifies it. Resolves with its `Coverage`. */

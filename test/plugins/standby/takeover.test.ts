@@ -1,7 +1,7 @@
 /** A standby of one node follows a site of one node, and takes over. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { countOf, drain, drainTexts, fill, numbers, QUORUM, savedTexts } from '../../admin/backup/support.ts';
@@ -66,8 +66,11 @@ test('a takeover has the messages that were not removed and the revocations, and
   assert.equal(await east.admits(), false, 'the old site asks before it opens its ports');
   const file = join(east.folder, 'unsent.backup');
   await fill(onWest, 'jobs', ['new']);
+  writeFileSync(file, 'of an earlier rejoin');
   await east.control('standby', 'rejoin', file);
   await east.control('standby', 'rejoin', file);
+  const earlier = globSync(`${file}.*`).map((path) => readFileSync(path, 'utf8'));
+  assert.deepEqual(earlier, ['of an earlier rejoin']);
   assert.deepEqual(savedTexts(readFileSync(file)), ['unsent', ...numbers(5)]);
   await west.control('restore', file, '--queue', 'jobs', '--to-queue', 'saved');
   assert.equal(await countOf(onWest, 'saved'), 1);

@@ -91,7 +91,11 @@ export class Steps {
     const status = await this.askKeeper();
     if (role === 'standby' && !isCurrent(status)) {
       const lag = status.round === null ? 'no round is complete' : `the lag is ${duration(status.round.lagMs)}`;
-      throw new AdminRefusal('unavailable', `a switch needs a current copy, but ${lag}: see warrenctl standby status`);
+      const reason = status.isConnected || status.round === null ? lag : 'the sites are not connected';
+      throw new AdminRefusal(
+        'unavailable',
+        `a switch needs a current copy, but ${reason}: see warrenctl standby status`,
+      );
     }
     if (status.skippedCount > 0 && !acceptsLoss) {
       throw refusal(
