@@ -68,7 +68,9 @@ export const nightlyTests = [
   'upgrade/bridged-migration',
   'upgrade/group-rates',
   'upgrade/link-queues',
+  'upgrade/marks',
   'upgrade/mqtt-sessions',
+  'upgrade/upgrade-check',
   'upgrade/old-spool',
   'upgrade/snapshots',
   'clients-apt/provisioning',
@@ -166,6 +168,13 @@ export const nightlyTests = [
   'plugins/mqtt/failures/interruptions',
   'plugins/stomp/failures/interruptions',
 
+  // Slow files. Kept: admin/backup/situations and round-trip, limits/memory-alarm, sim/slow-leaders and clustered/replicated.
+  'admin/backup/moving',
+  'clustered/backup',
+  'clustered/edges',
+  'clustered/sick-node',
+  'limits/greedy-tenant',
+
   // Packages and probes. Kept: pack/pack, deploy/entry-point, and the life of the StatefulSet.
   'deploy/debian',
   'deploy/npm-scripts',
@@ -197,7 +206,6 @@ export const nightlyTests = [
 export const longTests = [
   // Many starts of a real process, full disks, and hundreds of megabytes of messages.
   'network/stranger-ports',
-  'clustered/edges',
   'clustered/odd-systems',
   'crash/backlog',
   'crash/body-files',
@@ -209,7 +217,6 @@ export const longTests = [
   'limits/container',
   'limits/descriptors',
   'limits/disk-alarm',
-  'limits/greedy-tenant',
   'limits/memory-alarm',
   'storage/messages/kill',
 
@@ -262,13 +269,11 @@ export const longTests = [
   // Clusters of real processes.
   'clustered/administration',
   'clustered/alarms',
-  'clustered/backup',
   'clustered/decommission',
   'clustered/large-bodies',
   'clustered/members',
   'clustered/queues-that-end',
   'clustered/replicated',
-  'clustered/sick-node',
   'clustered/streams',
   'discovery/orders',
   'fixtures/data-formats',
@@ -300,7 +305,6 @@ export const longTests = [
   'deploy/release',
   'deploy/test-runner',
   'sim/lying-disks',
-  'admin/backup/moving',
   'admin/declared/declared-operations',
   'plugins/stomp/waiting-input',
   'plugins/http-publish/waiting',
