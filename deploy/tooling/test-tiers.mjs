@@ -168,13 +168,6 @@ export const nightlyTests = [
   'plugins/mqtt/failures/interruptions',
   'plugins/stomp/failures/interruptions',
 
-  // Slow files. Kept: admin/backup/situations and round-trip, limits/memory-alarm, sim/slow-leaders and clustered/replicated.
-  'admin/backup/moving',
-  'clustered/backup',
-  'clustered/edges',
-  'clustered/sick-node',
-  'limits/greedy-tenant',
-
   // Packages and probes. Kept: pack/pack, deploy/entry-point, and the life of the StatefulSet.
   'deploy/debian',
   'deploy/npm-scripts',
@@ -206,6 +199,7 @@ export const nightlyTests = [
 export const longTests = [
   // Many starts of a real process, full disks, and hundreds of megabytes of messages.
   'network/stranger-ports',
+  'clustered/edges',
   'clustered/odd-systems',
   'crash/backlog',
   'crash/body-files',
@@ -217,6 +211,7 @@ export const longTests = [
   'limits/container',
   'limits/descriptors',
   'limits/disk-alarm',
+  'limits/greedy-tenant',
   'limits/memory-alarm',
   'storage/messages/kill',
 
@@ -269,11 +264,13 @@ export const longTests = [
   // Clusters of real processes.
   'clustered/administration',
   'clustered/alarms',
+  'clustered/backup',
   'clustered/decommission',
   'clustered/large-bodies',
   'clustered/members',
   'clustered/queues-that-end',
   'clustered/replicated',
+  'clustered/sick-node',
   'clustered/streams',
   'discovery/orders',
   'fixtures/data-formats',
@@ -305,6 +302,7 @@ export const longTests = [
   'deploy/release',
   'deploy/test-runner',
   'sim/lying-disks',
+  'admin/backup/moving',
   'admin/declared/declared-operations',
   'plugins/stomp/waiting-input',
   'plugins/http-publish/waiting',
