@@ -18,6 +18,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeDefinition, QueueDefinition } from '../../../cluster/metadata/definitions.ts';
 import { membersOf } from '../../../cluster/metadata/members.ts';
 import { nodeNameOf } from '../../../cluster/metadata/node-names.ts';
+import { siteOf } from '../../../cluster/metadata/site.ts';
 import { isOnlySilent } from '../../../cluster/metadata/state.ts';
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import { fetchModeOf } from '../../../cluster/replicas/joins/sync-orders.ts';
@@ -75,7 +76,7 @@ export interface DrainRequest {
 
 export interface DepartureState {
   readonly isLeaving: boolean;
-  /** Why the node cannot begin to leave, or null. */
+  /** Why the node cannot leave, or null. */
   readonly obstacle: string | null;
   /** The queues or members that keep the node from leaving now, or null. */
   readonly waitsFor: string | null;
@@ -128,8 +129,10 @@ export class DrainOperations {
    */
   async prepareDeparture(): Promise<boolean> {
     const { log } = this.parts;
+    const obstacle = this.obstacle();
+    if (obstacle !== null) throw new AdminRefusal('unavailable', obstacle);
     if (!this.isLeaving) {
-      const refusal = this.obstacle() ?? (await this.mark(true));
+      const refusal = await this.mark(true);
       if (refusal !== null) throw new AdminRefusal('unavailable', refusal);
       log.info('this node is decommissioned: its queues move to other nodes');
     }
@@ -142,7 +145,8 @@ export class DrainOperations {
 
   private obstacle(): string | null {
     const { metadata, nodeId } = this.parts;
-    if (this.isLeaving) return null;
+    const copy = this.standbyObstacle();
+    if (copy !== null || this.isLeaving) return copy;
     const others = [...metadata.view.rows('nodes')].filter((node) => node.nodeId !== nodeId);
     if (others.length === 0) return 'there is no other node';
     const absent = this.absentMembers();
@@ -151,6 +155,13 @@ export class DrainOperations {
     }
     const hasHeir = others.some(({ kind, drain }) => kind === 'disc' && drain === undefined);
     return hasHeir ? null : 'its queues need another disc node that is neither drained nor leaving';
+  }
+
+  /** The copy of a standby site cannot move, and it is all that is left if the other site is lost. */
+  private standbyObstacle(): string | null {
+    const { role, copy } = siteOf(this.parts.metadata.view);
+    if (copy?.nodeId !== this.parts.nodeId || role === 'active' || role === 'closing') return null;
+    return 'it stores the copy of the other site. To give up that copy, run stop_app and reset on it, and standby follow on another node';
   }
 
   private waitsFor(): string | null {
@@ -257,7 +268,7 @@ export class DrainOperations {
 
   /** Waits until all replicas have moved to other nodes. Returns null, or the reason why this node cannot leave. */
   private async giveAwayAll(untilMs: number): Promise<string | null> {
-    const refusal = await this.mark(true);
+    const refusal = this.standbyObstacle() ?? (await this.mark(true));
     if (refusal !== null) return refusal;
     const downSinceMs = new Map<string, number>();
     for (;;) {

@@ -6,6 +6,7 @@ import type { Command } from '../../../cluster/metadata/commands.ts';
 import type { QueueDefinition, QueueReplication } from '../../../cluster/metadata/definitions.ts';
 import type { ReplicatedDefinition } from '../../../cluster/metadata/election.ts';
 import { FEATURE_LEVEL } from '../../../cluster/metadata/features.ts';
+import { putSite, type SiteRole } from '../../../cluster/metadata/site.ts';
 import type { MetadataClient } from '../../../cluster/metadata-client.ts';
 import { MetadataUnavailable } from '../../../cluster/metadata-client.ts';
 import { statusOf } from '../../../cluster/replicas/replicas-status.ts';
@@ -183,6 +184,24 @@ test('a decommissioned node leaves only after its queues and earlier nodes, and 
   assert.equal(await first.prepareDeparture(), true);
   world.metadata.apply({ type: 'remove-node', nodeId: 'C' });
   assert.equal(await second.prepareDeparture(), true);
+});
+
+test('the node with the copy of a standby site does not leave until the site has taken over', async () => {
+  const world = new World();
+  const drain = world.drainOf('C');
+  const become = (role: SiteRole) =>
+    world.metadata.apply(putSite({ role, generation: 0, copy: { nodeId: 'C', id: 'copy' } }));
+  const message = /^it stores the copy of the other site/;
+  for (const role of ['standby', 'switching', 'taking-over'] as const) {
+    become(role);
+    await assert.rejects(drain.prepareDeparture(), { message });
+    assert.match(drain.departure().obstacle ?? '', message);
+    assert.match((await drain.drain(leaving)) ?? '', message);
+    assert.equal(drain.departure().isLeaving, false);
+    assert.equal(world.drainOf('B').departure().obstacle, null);
+  }
+  become('active');
+  assert.equal(await drain.prepareDeparture(), true);
 });
 
 test('the preview of decommission says whether another node replaces a replica', () => {
