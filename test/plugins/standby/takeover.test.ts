@@ -66,8 +66,9 @@ test('a takeover has the messages that were not removed and the revocations, and
   assert.equal(await east.admits(), false, 'the old site asks before it opens its ports');
   const file = join(east.folder, 'unsent.backup');
   await fill(onWest, 'jobs', ['new']);
+  assert.match(await east.refusal('standby', 'rejoin', file), /would lack 1 message of queue 'rejects'/);
   writeFileSync(file, 'of an earlier rejoin');
-  await east.control('standby', 'rejoin', file);
+  await east.control('standby', 'rejoin', file, '--accept-loss');
   await east.control('standby', 'rejoin', file);
   const earlier = globSync(`${file}.*`).map((path) => readFileSync(path, 'utf8'));
   assert.deepEqual(earlier, ['of an earlier rejoin']);

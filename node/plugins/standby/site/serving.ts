@@ -158,7 +158,10 @@ export class Serving {
     const { site } = this.parts;
     const check = async (): Promise<string | null> => {
       const losses = acceptsLoss ? null : await lossesOf(site.node, copiedQueues(exclude));
-      return losses && `the standby lacks ${losses}, which are transient or excluded. ${ACCEPT}`;
+      return (
+        losses &&
+        `the standby lacks ${losses}, which are transient, excluded, or dead letters without a route. ${ACCEPT}`
+      );
     };
     if (site.record.role === 'active') {
       const early = await check();

@@ -158,7 +158,8 @@ export class Steps {
     if (open.length > 0)
       throw new AdminRefusal('unavailable', `${names(open)} did not close all clients and tasks in time`);
     const losses = acceptsLoss ? null : await lossesOf(site.node, isSaved);
-    if (losses !== null) throw refusal(`the file would lack ${losses}, which are transient. ${ACCEPT}`);
+    if (losses !== null)
+      throw refusal(`the file would lack ${losses}, which are transient, or dead letters without a route. ${ACCEPT}`);
   }
 
   /** The second step of `rejoin`: returns a backup of the messages that the other site has not got. @throws AdminRefusal */
